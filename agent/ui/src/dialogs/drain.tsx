@@ -1,8 +1,8 @@
-import { call, get } from '../api'
+import { ApiError, call, get } from '../api'
 import { Link } from '../components/basics'
 import { h, type Child } from '../lib/dom'
 import { count, valueText } from '../lib/format'
-import type { Cluster, Destination, Entry, Handshake, Instance, Remarks } from '../types'
+import type { Cluster, Destination, Entry, Fault, Handshake, Instance, Receipt, Remarks } from '../types'
 import { finish, finishWith, noticeList, openDialog, opens, showResult, watchResult, writeButton } from './dialog'
 import { review } from './edit'
 
@@ -125,16 +125,31 @@ export function drainCommandButton({ id, discover }: Cluster, { name, address, s
   const wanted = status === 'draining' ? 'healthy' : 'draining'
   const change = JSON.stringify({ destinations: { [name]: { status: wanted } } })
   const title = `${label} ${address}`
-  const body = (): Child => [
+  const body = (notices: Fault[]): Child => [
+    noticeList(notices),
     <p>
       A file defines this cluster. Set <code>status: {wanted}</code> for {name} there, and run <code>agent reload</code>.
       Unless the cluster uses variables, you can also override it on all nodes:
     </p>,
     <code>{`agent config set gateway/clusters/${id} --merge '${change}'`}</code>,
   ]
+  async function open(): Promise<void> {
+    const notices = wanted === 'draining' ? await noticesOfOverride(id, change) : []
+    openDialog({ title, body: () => body(notices) })
+  }
   return (
-    <button aria-label={title} onclick={() => openDialog({ title, body })}>
+    <button aria-label={title} onclick={opens(open)}>
       {label}
     </button>
   )
+}
+
+/** Tries a change of a file's cluster. The node refuses even that if the cluster uses variables. */
+async function noticesOfOverride(id: string, change: string): Promise<Fault[]> {
+  try {
+    return (await call<Receipt>('PATCH', ['kv', 'gateway', 'clusters', id], { body: change, query: { dryRun: 1 } })).notices
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error
+    return [{ problem: `Check that another destination works, because the node could not try this change: ${error.message}` }]
+  }
 }

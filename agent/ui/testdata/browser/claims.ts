@@ -1,6 +1,7 @@
 // These tests compare the states and warnings on pages with what clients get.
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
+import { writeFile } from 'node:fs/promises'
 import { createServer, type Server } from 'node:http'
 import { after } from 'node:test'
 import { choose, dialog, inspect, page, press, region, result, row, shows, test } from './browser.js'
@@ -8,7 +9,13 @@ import { Agent, cleanUp, eventually, listen } from './nodes.js'
 
 after(cleanUp)
 
-const flags = ['--http', '127.0.0.1:0', '--admin', '127.0.0.1:0']
+const [listed, spare] = [await backend('listed'), await backend('spare')]
+const file = {
+  clusters: { filed: { destinations: { a: listed.address, b: spare.address } } },
+  routes: { filed: { path: '/filed', cluster: 'filed' } },
+}
+await writeFile('claims.json', JSON.stringify(file))
+const flags = ['--http', '127.0.0.1:0', '--admin', '127.0.0.1:0', '--config', 'claims.json']
 const node = await new Agent('here', flags).ready()
 const other = await new Agent('there', [...flags, '--join', await node.createToken('tokens', { role: 'edge' })]).ready()
 const main = page.getByRole('main')
@@ -72,6 +79,16 @@ test('the drain of the last working destination has a warning', async () => {
   await press(`Drain ${stopped.address}`)
   await shows(dialog, 'without a usable destination')
   await choose('Cancel')
+})
+
+test('so has the command for a cluster in a file', async () => {
+  stop(spare.server)
+  await serves('/filed', /^200 listed/)
+  await open('clusters/filed')
+  await press(`Drain ${listed.address}`)
+  await shows(dialog, /no other usable destination of filed.*A file defines this cluster/)
+  await node.call('PATCH', '/v1/kv/gateway/clusters/filed?wait=all&timeout=3m', { destinations: { a: { status: 'draining' } } })
+  assert.match(await node.get('/filed'), /^50[23]/)
 })
 
 test('a local maintenance of another node has a banner', async () => {
