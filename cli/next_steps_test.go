@@ -105,6 +105,11 @@ var stagedFaults = []struct {
 		s.start()
 		s.agent.MustCall("POST", "/v1/drain", api.DrainRequest{Force: true}, nil)
 	}},
+	{"drained_host_needed", "draining", func(s *stage) {
+		s.start()
+		s.agent.MustCall("POST", "/v1/drain", api.DrainRequest{Accept: []string{"last_ready_node", "quorum_lost"}}, nil)
+		s.t.Cleanup(s.announce())
+	}},
 	{"no_quorum", "dead|suspect", (*stage).loseVoter},
 	{"no_leader", "no .*(tcp|tls)", (*stage).loseConnections},
 	{"node_silent", "no .*(tcp|tls)", (*stage).loseConnections},
