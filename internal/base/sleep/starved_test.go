@@ -20,7 +20,7 @@ func TestALateTimerStarvesForTenSeconds(t *testing.T) {
 		if !s.IsStarved() || other.IsStarved() {
 			t.Fatalf("the late node is starved: %t; another node: %t", s.IsStarved(), other.IsStarved())
 		}
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		if s.IsStarved() {
 			t.Error("still starved after 10 s")
 		}
