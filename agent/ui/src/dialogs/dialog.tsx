@@ -71,9 +71,13 @@ function focusHarmlessly(): void {
   target?.focus({ preventScroll: true })
 }
 
-/** The second click of a double click was aimed at what was there before the first one. */
+let lastClickWasInDialog = false
+
+/** The second click of a double click was aimed at what was there before the first one, which may have opened or closed the dialog. */
 function ignoreSecondClick(event: MouseEvent): void {
-  if (event.detail < 2 || !(event.target instanceof Element) || !event.target.closest('dialog')) return
+  const isInDialog = event.target instanceof Element && event.target.closest('dialog') !== null
+  if (event.detail < 2) lastClickWasInDialog = isInDialog
+  if (event.detail < 2 || !(isInDialog || lastClickWasInDialog)) return
   event.preventDefault()
   event.stopPropagation()
 }

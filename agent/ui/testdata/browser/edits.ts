@@ -95,6 +95,16 @@ test('the undo in the history of a route offers the other keys', async () => {
   assert.deepEqual([await node.get('/left'), await node.get('/right')], ['200 old', '200 old'])
 })
 
+test('the second click on a button that closes the dialog does not reach the page', async () => {
+  await open('routes/left')
+  await press('Edit')
+  await dialog.getByRole('button', { name: 'Cancel' }).click()
+  await page.getByRole('link', { name: 'Clusters', exact: true }).hover()
+  await page.mouse.down({ clickCount: 2 })
+  await page.mouse.up({ clickCount: 2 })
+  assert.match(await page.evaluate(() => location.hash), /routes\/left/)
+})
+
 test('the reason of an abandoned edit does not return', async () => {
   await open('routes/left')
   await press('Edit')
