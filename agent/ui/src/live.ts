@@ -23,6 +23,8 @@ interface Live {
   stats?: Stats
   /** The node to ask about routes and clusters. It is set only if the dashboard's own node runs no gateway. */
   gatewayNode?: string
+  /** The name of gatewayNode. */
+  gatewayName?: string
   /** How far the node's clock is ahead of the browser's. */
   clockAheadMs: number
 }
@@ -48,12 +50,17 @@ export function measuredNodes(): string {
 /** Reads from the live table of a gateway. */
 export const getLive = <T>(path: string[], signal?: AbortSignal) => get<T>(path, { node: live.gatewayNode }, signal)
 
+/** Returns the words for the node that getLive asks. */
+export const askedNode = (): string => (live.gatewayName ? `node ${live.gatewayName}` : 'this node')
+
 async function loadStatus(signal: AbortSignal): Promise<Status> {
   const status = await get<Status>(['status'], {}, signal)
   if (status.table.builtAt) return status
   const { members } = await get<{ members: Member[] }>(['members'], {}, signal)
-  const gateway = (state: Member['status']) => members.find((m) => m.status === state && !m.noGateway)?.id
-  live.gatewayNode = gateway('alive') ?? gateway('suspect')
+  const gateway = (state: Member['status']) => members.find((m) => m.status === state && !m.noGateway)
+  const asked = gateway('alive') ?? gateway('suspect')
+  live.gatewayNode = asked?.id
+  live.gatewayName = asked?.node
   const { table, maintenance, services, listeners, closedListeners } = await getLive<Status>(['status'], signal)
   return { ...status, table, maintenance, services, listeners, closedListeners }
 }

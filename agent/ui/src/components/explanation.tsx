@@ -1,6 +1,7 @@
 // This file shows all that agent routes explain prints.
 import { h, type Child } from '../lib/dom'
 import { count, duration, percent, relative } from '../lib/format'
+import { askedNode } from '../live'
 import type { Destination, Explanation, Failure, Forward, Maintenance } from '../types'
 import { Link, State } from './basics'
 
@@ -77,7 +78,7 @@ const failure = (f: Failure): string => joined(relative(f.at), `status ${f.statu
 function maintenance(m: Maintenance): Child {
   const time = m.state === 'planned' ? `begins ${relative(m.from ?? m.since)}` : `began ${relative(m.since)}`
   const end = m.until ? `ends ${relative(m.until)}` : 'has no end time'
-  const text = joined(m.scope === 'node' && 'only on this node', m.allowReads && 'except reads', time, m.by && `by ${m.by}`, end, m.reason)
+  const text = joined(m.scope === 'node' && `only on ${askedNode()}`, m.allowReads && 'except reads', time, m.by && `by ${m.by}`, end, m.reason)
   return fact(`Maintenance of ${m.cluster || 'the whole gateway'}`, text)
 }
 

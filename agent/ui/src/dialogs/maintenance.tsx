@@ -1,7 +1,7 @@
 import { ApiError, call } from '../api'
 import { Time } from '../components/basics'
 import { h, type Child, type Fields } from '../lib/dom'
-import { activeMaintenances, getLive, isTeam, live } from '../live'
+import { activeMaintenances, askedNode, getLive, isTeam, live } from '../live'
 import type { Fault, Maintenance, Receipt } from '../types'
 import { finish, noticeList, onNodes, openDialog, opens, write, writeButton } from './dialog'
 import { Field } from './form'
@@ -24,14 +24,14 @@ export function maintenanceBanner(m: Maintenance): Child {
       <p>
         <b>
           Maintenance of {subject(m.cluster)}
-          {m.scope === 'node' && ' on this node'}
+          {m.scope === 'node' && ` on ${askedNode()}`}
           {m.reason && `: ${m.reason}`}
         </b>
         <br />
         {m.by && `${m.from ? 'Planned' : 'Started'} by ${m.by}. `}
         {m.until ? ['It ends ', <Time at={m.until} />, '.'] : 'It has no end time.'}
         {m.allowReads && ' Reads are still served.'}
-        {m.hold && ` ${m.allowReads ? 'Other requests' : 'Requests'} wait for up to ${m.hold}. Waiting on this node: ${m.waiting ?? 0}.`}
+        {m.hold && ` ${m.allowReads ? 'Other requests' : 'Requests'} wait for up to ${m.hold}. Waiting on ${askedNode()}: ${m.waiting ?? 0}.`}
       </p>
       {mayMaintain(m.cluster) && writeButton('End maintenance', opens(() => end(m)), { 'data-focus': subject(m.cluster) })}
     </div>
@@ -160,7 +160,7 @@ async function end(seen: Maintenance): Promise<void> {
     if (now.rev !== seen.rev || now.since !== seen.since) throw new ApiError(`It has been replaced. ${describe(now)}`, 412)
     const headers: Record<string, string> = isLocal ? {} : { 'If-Match': `"${seen.rev}"` }
     const receipt = await call<Receipt>('DELETE', pathOf(cluster), { query, headers })
-    finish(`The maintenance has ended ${isLocal ? 'on this node' : onNodes(receipt)}.`, receipt)
+    finish(`The maintenance has ended ${isLocal ? `on ${askedNode()}` : onNodes(receipt)}.`, receipt)
   }
   openDialog({
     title: `End maintenance of ${subject(cluster)}`,

@@ -7,7 +7,7 @@ import { editClusterButton, entryActions } from '../dialogs/edit'
 import { maintenanceButton } from '../dialogs/maintenance'
 import { h, type Child } from '../lib/dom'
 import { count, duration, names, period } from '../lib/format'
-import { getLive, isDenied, live, type Page } from '../live'
+import { askedNode, getLive, isDenied, live, type Page } from '../live'
 import type { Cluster, Destination, Entry, Instance, Service } from '../types'
 import { loadClusters } from './clusters'
 
@@ -46,7 +46,7 @@ export function clusterPage(id: string): Page {
         {entry ? entryActions(entry) : cluster && editClusterButton(cluster)}
       </Heading>,
       cluster?.panic && (
-        <p class="notice bad">Too few destinations are healthy, so this node sends requests to all of them.</p>
+        <p class="notice bad">Too few destinations are healthy, so {askedNode()} sends requests to all of them.</p>
       ),
       breakerNotice(),
       standInNotice(rowsOf(cluster?.destinations ?? [], instances)),

@@ -119,6 +119,18 @@ test('the reason of an abandoned edit does not return', async () => {
   assert.doesNotMatch(JSON.stringify(await node.call('GET', '/v1/history')), /A bad idea/)
 })
 
+test('a node without a gateway names the gateway that has a local maintenance', async () => {
+  const join = await node.createToken('tokens', { role: 'edge' })
+  const host = await new Agent('host', ['--no-gateway', '--join', join, '--admin', '127.0.0.1:0']).ready()
+  await node.call('PUT', '/v1/maintenance/books?local=1', { enabled: true })
+  await page.goto(`http://${host.listeners.admin}/ui/#/clusters/books`)
+  const banner = page.locator('.notice', { hasText: /Maintenance of cluster books.*no end time/ })
+  assert.match(await banner.innerText(), /on node edits/)
+  assert.match(await node.get('/books/1'), /^503/)
+  await node.call('DELETE', '/v1/maintenance/books?local=1')
+  await open('routes')
+})
+
 test('Back closes the editor', async () => {
   await go('Routes', 'right')
   await press('Edit')
