@@ -95,6 +95,16 @@ test('the undo in the history of a route offers the other keys', async () => {
   assert.deepEqual([await node.get('/left'), await node.get('/right')], ['200 old', '200 old'])
 })
 
+test('the second click on a button that closes the dialog does not reach the page', async () => {
+  await open('routes/left')
+  await press('Edit')
+  await dialog.getByRole('button', { name: 'Cancel' }).click()
+  await page.getByRole('link', { name: 'Clusters', exact: true }).hover()
+  await page.mouse.down({ clickCount: 2 })
+  await page.mouse.up({ clickCount: 2 })
+  assert.match(await page.evaluate(() => location.hash), /routes\/left/)
+})
+
 test('the reason of an abandoned edit does not return', async () => {
   await open('routes/left')
   await press('Edit')
@@ -107,6 +117,18 @@ test('the reason of an abandoned edit does not return', async () => {
   await shows(result, 'is live')
   assert.equal(await node.get('/left'), '200 wanted')
   assert.doesNotMatch(JSON.stringify(await node.call('GET', '/v1/history')), /A bad idea/)
+})
+
+test('a node without a gateway names the gateway that has a local maintenance', async () => {
+  const join = await node.createToken('tokens', { role: 'edge' })
+  const host = await new Agent('host', ['--no-gateway', '--join', join, '--admin', '127.0.0.1:0']).ready()
+  await node.call('PUT', '/v1/maintenance/books?local=1', { enabled: true })
+  await page.goto(`http://${host.listeners.admin}/ui/#/clusters/books`)
+  const banner = page.locator('.notice', { hasText: /Maintenance of cluster books.*no end time/ })
+  assert.match(await banner.innerText(), /on node edits/)
+  assert.match(await node.get('/books/1'), /^503/)
+  await node.call('DELETE', '/v1/maintenance/books?local=1')
+  await open('routes')
 })
 
 test('Back closes the editor', async () => {
