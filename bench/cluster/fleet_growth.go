@@ -145,17 +145,23 @@ func (f *fleet) growTo(ctx context.Context, size int) error {
 	return f.settle(ctx)
 }
 
-// awaitIdleCPU waits up to calmWithin for a second in which the nodes use at most maxShare of the cores. The work for further
+// awaitIdleCPU waits up to maxJoinPause for a second in which the nodes use at most maxShare of the cores. The work for further
 // joins would otherwise add up to an overload, which separate hosts wouldn't have.
 func (f *fleet) awaitIdleCPU(ctx context.Context) error {
-	const maxShare = 0.75
-	for range calmWithin / time.Second {
-		rate, err := f.cpuRate(ctx, wait(time.Second))
-		if err != nil || rate/1000*float64(len(f.nodes)) <= maxShare*float64(runtime.NumCPU()) {
-			return err
+	const maxShare, maxJoinPause = 0.55, 12 * time.Second
+	used := func() (sum time.Duration) {
+		for _, n := range f.nodes {
+			sum += n.cpuTime()
+		}
+		return sum
+	}
+	for range maxJoinPause / time.Second {
+		before, began := used(), time.Now()
+		if !sleep.For(ctx, time.Second) || (used()-before).Seconds() <= maxShare*float64(runtime.NumCPU())*time.Since(began).Seconds() {
+			break
 		}
 	}
-	return nil
+	return ctx.Err()
 }
 
 func wait(period time.Duration) func(context.Context) error {
