@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/base/sleep"
 	"grapevine/internal/testing/memnet"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
@@ -115,6 +116,28 @@ func TestPitfall17HalvesBecomeOneAgain(t *testing.T) {
 		c.net.Heal()
 		t.Logf("one cluster again after %v", c.wantMembers(t, 8, 35*time.Second))
 		c.wantSame(t, 2*time.Second)
+	})
+}
+
+func TestStarvedHalvesContactOnePeerAtATime(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		var starvation sleep.Starvation
+		c.change = func(_ *node, o *Options) { o.Starvation = &starvation }
+		c.start(t, 4)
+		starveFor := func(seconds int) {
+			for range seconds {
+				starvation.Woke(time.Now().Add(-time.Second))
+				<-time.After(time.Second)
+			}
+		}
+		c.net.Partition([]string{c.nodes[0].ip, c.nodes[1].ip}, []string{c.nodes[2].ip, c.nodes[3].ip})
+		starveFor(137)
+		if missing := c.nodes[0].peer.missing(); len(missing) != 1 {
+			t.Errorf("it contacts %v, want one peer", missing)
+		}
+		c.net.Heal()
+		starveFor(50)
+		c.wantMembers(t, 4, 0)
 	})
 }
 

@@ -38,6 +38,9 @@ var maxDials = [urgencies]struct{ each, total int }{
 	periodic: {each: 1, total: 8},
 }
 
+// maxStarvedDials replaces the total of periodic dials on a starved node. Its dials then become rarer as its handshakes get slower.
+const maxStarvedDials = 2
+
 type (
 	urgencyKey struct{}
 	callKey    struct{}
@@ -54,11 +57,12 @@ var errBackoff = errors.New("the node has not answered earlier calls in time")
 // Pacer keeps late answers from causing more work, above all handshakes, which would make an overload last. See
 // docs/design/cluster.md#calls-between-nodes. A nil Pacer changes no call.
 type Pacer struct {
-	// Starvation limits the pending urgent dials to each node to one while this node is short of CPU time. The other calls then mostly get
-	// a connection that has become free. It may be nil, and must be set before the first use.
+	// Starvation lowers the limits of pending dials while this node is short of CPU time. The other calls then mostly get a connection
+	// that has become free. It may be nil, and must be set before the first use.
 	Starvation *sleep.Starvation
 
-	dials [urgencies]chan struct{}
+	dials        [urgencies]chan struct{}
+	starvedDials chan struct{} // replaces the periodic dials while this node is starved
 
 	mu       sync.Mutex // guards the fields below
 	callees  map[string]*callee
@@ -87,7 +91,7 @@ type pacedCall struct {
 
 // NewPacer returns a pacer for all clients of one node.
 func NewPacer() *Pacer {
-	p := &Pacer{callees: map[string]*callee{}}
+	p := &Pacer{callees: map[string]*callee{}, starvedDials: make(chan struct{}, maxStarvedDials)}
 	for u, most := range maxDials {
 		p.dials[u] = make(chan struct{}, most.total)
 	}
@@ -114,11 +118,15 @@ func (p *Pacer) Dial(ctx context.Context, dial func() (net.Conn, error)) (net.Co
 	if !isPaced { // a stream, or an operator's request to another node
 		return dial()
 	}
-	each := call.to.dials[call.urgency]
-	if call.urgency == urgent && p.Starvation.IsStarved() {
-		each = call.to.starvedDial
+	each, total := call.to.dials[call.urgency], p.dials[call.urgency]
+	if p.Starvation.IsStarved() {
+		if call.urgency == urgent {
+			each = call.to.starvedDial
+		} else {
+			total = p.starvedDials
+		}
 	}
-	for _, places := range []chan struct{}{each, p.dials[call.urgency]} {
+	for _, places := range []chan struct{}{each, total} {
 		select {
 		case places <- struct{}{}:
 			defer func() { <-places }()

@@ -78,10 +78,23 @@ func TestPendingDialsAreBounded(t *testing.T) {
 	for _, tt := range []struct {
 		urgency urgency
 		nodes   int
+		starved bool
 		want    int64
-	}{{periodic, 1, 1}, {periodic, 50, 8}, {urgent, 1, 4}, {urgent, 100, 100}} {
+	}{
+		{periodic, 1, false, 1},
+		{periodic, 50, false, 8},
+		{periodic, 50, true, 2},
+		{urgent, 1, false, 4},
+		{urgent, 1, true, 1},
+		{urgent, 100, false, 100},
+		{urgent, 100, true, 100},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := startSlowNodes(t, 5*time.Second, 0)
+			if tt.starved {
+				n.Pacer.Starvation = new(sleep.Starvation)
+				n.Pacer.Starvation.Woke(time.Now().Add(-time.Second))
+			}
 			var calls sync.WaitGroup
 			for i := range 100 {
 				calls.Go(func() { n.ping(context.WithValue(t.Context(), urgencyKey{}, tt.urgency), fmt.Sprint("n", i%tt.nodes)) })
@@ -94,23 +107,6 @@ func TestPendingDialsAreBounded(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestAStarvedNodeDialsEachNodeOnceAtATime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := startSlowNodes(t, 5*time.Second, 0)
-		n.Pacer.Starvation = new(sleep.Starvation)
-		n.Pacer.Starvation.Woke(time.Now().Add(-time.Second))
-		var calls sync.WaitGroup
-		for range 10 {
-			calls.Go(func() { n.ping(t.Context(), "a") })
-		}
-		calls.Wait()
-		time.Sleep(time.Minute)
-		if dials := n.dials.Load(); dials != 1 {
-			t.Errorf("%d dials, want 1", dials)
-		}
-	})
 }
 
 func TestPeriodicCallsBackOffUntilThereIsNews(t *testing.T) {
