@@ -134,34 +134,44 @@ func measureManyInstances(ctx context.Context, f *fleet, out io.Writer) error {
 }
 
 func (f *fleet) growTo(ctx context.Context, size int) error {
+	known := len(f.nodes)
 	for len(f.nodes) < size {
-		if err := f.join(ctx, f.add()); err != nil {
+		if err := f.launch(ctx, []*fleetNode{f.add()}, "--join", f.invitation.Token); err != nil {
 			return err
 		}
-		if err := f.awaitIdleCPU(ctx); err != nil {
-			return err
+		f.awaitIdleCPU(ctx)
+	}
+	for _, n := range f.nodes[known:] {
+		if len(n.instances) < f.each {
+			if err := n.fill(ctx, f.each); err != nil {
+				return err
+			}
+			f.awaitIdleCPU(ctx)
 		}
 	}
 	return f.settle(ctx)
 }
 
-// awaitIdleCPU waits up to maxJoinPause for a second in which the nodes use at most maxShare of the cores. The work for further
-// joins would otherwise add up to an overload, which separate hosts wouldn't have.
-func (f *fleet) awaitIdleCPU(ctx context.Context) error {
-	const maxShare, maxJoinPause = 0.55, 12 * time.Second
+// awaitIdleCPU waits up to maxPause for a second in which the nodes use at most idleShare of the cores, or at most steadyShare and
+// no less than before. The work for further nodes would otherwise add up to an overload, which separate hosts wouldn't have.
+func (f *fleet) awaitIdleCPU(ctx context.Context) {
+	const idleShare, steadyShare, maxPause = 0.5, 0.68, 45 * time.Second
 	used := func() (sum time.Duration) {
 		for _, n := range f.nodes {
 			sum += n.cpuTime()
 		}
 		return sum
 	}
-	for range maxJoinPause / time.Second {
+	previous := 1.0
+	for range maxPause / time.Second {
 		before, began := used(), time.Now()
-		if !sleep.For(ctx, time.Second) || (used()-before).Seconds() <= maxShare*float64(runtime.NumCPU())*time.Since(began).Seconds() {
-			break
+		sleep.For(ctx, time.Second)
+		share := (used() - before).Seconds() / time.Since(began).Seconds() / float64(runtime.NumCPU())
+		if ctx.Err() != nil || share <= idleShare || previous <= share && share <= steadyShare {
+			return
 		}
+		previous = share
 	}
-	return ctx.Err()
 }
 
 func wait(period time.Duration) func(context.Context) error {
