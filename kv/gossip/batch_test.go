@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"grapevine/internal/base/sleep"
 	"grapevine/kv"
 )
 
@@ -113,6 +114,23 @@ func TestHeadsRest(t *testing.T) {
 }
 
 // A change that is never pushed is found by the briefs in probes.
+func TestStarvedNodesSendHeadsOnlyWithProbes(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		var starvation sleep.Starvation
+		c.change = func(_ *node, o *Options) { o.Starvation = &starvation }
+		c.start(t, 3)
+		<-time.After(time.Minute)
+		starvation.Woke(time.Now().Add(-time.Second))
+		before := c.counts().HeadsSent
+		c.leader().write(t, kv.Put("a", nil))
+		<-time.After(3 * time.Second)
+		if sent := c.counts().HeadsSent - before; sent >= livelyHeads {
+			t.Errorf("%d heads were sent after a write", sent)
+		}
+		c.wantSame(t, time.Second)
+	})
+}
+
 func TestProbesFindAChangeWhileHeadsRest(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		planes := withPlanes(c)
