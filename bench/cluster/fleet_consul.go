@@ -17,6 +17,8 @@ import (
 const (
 	idleNodes     = 30
 	consulServers = 3
+	// idleAfter is how long the new nodes need to open the connections that they keep.
+	idleAfter = 75 * time.Second
 )
 
 // measureIdle compares the CPU time of idle nodes with that of as many Consul agents, which run at the same time.
@@ -34,7 +36,7 @@ func measureIdle(ctx context.Context, f *fleet, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	sleep.For(ctx, settleFor)
+	sleep.For(ctx, idleAfter)
 	edges := xslices.Without(f.nodes, func(n *fleetNode) bool { return n.role != "edge" })
 	rates, err := cpuRates(ctx, wait(calmPeriod), processesOf(edges), consuls[consulServers:], []*process{f.leader.process})
 	if err != nil {
