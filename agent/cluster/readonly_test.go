@@ -101,9 +101,12 @@ func TestRightsOfEachRole(t *testing.T) {
 
 		c.claim(NodeFacts{Role: "voter", MaxStoreSize: 1})
 		expect(t, a.n.facts().of[c.node], NodeFacts{Name: "c", Role: "edge", Level: FeatureLevel})
-		for _, op := range []kv.Op{kv.Put("cluster/x", []byte("1")), kv.DeleteRange("cluster/")} {
+		for _, op := range []kv.Op{kv.Put("cluster/x", []byte("1")), kv.DeleteRange("cluster/"), kv.DeleteRange("cluster/services/")} {
 			testutil.ErrorContains(t, errorOf(b.n.Propose(t.Context(), kv.Txn{Else: []kv.Op{op}})), "only voters may write this key")
 		}
+		record := kv.Txn{Then: []kv.Op{kv.Put("cluster/services/shop", []byte(`{"ended":1}`))}}
+		testutil.ErrorContains(t, errorOf(c.n.Propose(t.Context(), record)), "read-only")
+		must(t, errorOf(b.n.Propose(t.Context(), record)))
 
 		refusal := func(node string, role nodeauth.Role) string {
 			return fmt.Sprint(a.checkJoin(&nodeauth.JoinRequest{Node: node, Role: role, Level: FeatureLevel}))
