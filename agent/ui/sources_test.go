@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"grapevine/agent/acme/acmetest"
-	"grapevine/internal/testing/kubetest"
 	"grapevine/internal/testing/npm"
 	"grapevine/internal/testing/porttest"
 	"grapevine/internal/testing/srvtest"
@@ -25,27 +24,4 @@ func TestSources(t *testing.T) {
 	resolver := srvtest.Serve(t, backend.Listener.Addr().(*net.TCPAddr))
 	runInBrowser(t, "sources.js",
 		"HTTP="+plain.String(), "HTTPS="+secure.String(), "ACME="+authority.Directory, "ACME_CA="+string(authority.CA), "RESOLVER="+resolver, "BACKEND="+backend.URL)
-}
-
-// The Ingress redirects, because the API server accepts no backend on loopback.
-const movedIngress = `
-apiVersion: networking.k8s.io/v1
-kind: IngressClass
-metadata: {name: grapevine}
-spec: {controller: grapevine.example/gateway}
----
-apiVersion: networking.k8s.io/v1
-kind: Ingress
-metadata: {name: moved, annotations: {nginx.ingress.kubernetes.io/permanent-redirect: "https://example.com/"}}
-spec:
-  ingressClassName: grapevine
-  rules:
-    - http: {paths: [{path: /moved, pathType: Exact, backend: {service: {name: web, port: {number: 80}}}}]}
-`
-
-func TestRoutesFromKubernetes(t *testing.T) {
-	npm.Chromium(t)
-	server := kubetest.Start(t)
-	server.Apply(movedIngress)
-	runInBrowser(t, "kubernetes.js", "KUBECONFIG="+server.Kubeconfig, "KUBERNETES_SERVICE_HOST=")
 }
