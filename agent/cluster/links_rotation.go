@@ -30,17 +30,18 @@ func (r *rotation) next(members []gossip.Member) (gossip.Member, bool) {
 		}
 	}
 	turns := slices.DeleteFunc(*r, func(id gossip.NodeID) bool { return inside[id].ID == "" })
-	chosen, ok := anyOf(outside)
-	if len(turns) == rotationSize || !ok && len(turns) > 0 {
-		if !ok || rand.N(replaceOneIn) != 0 {
-			chosen, ok = inside[turns[0]], true
-		}
-		turns = turns[1:]
+	added, canAdd := anyOf(outside)
+	switch {
+	case canAdd && len(turns) < rotationSize:
+		*r = append(turns, added.ID)
+		return added, true
+	case canAdd && rand.N(replaceOneIn) == 0:
+		*r = append(turns[1:], added.ID)
+		return added, true
+	case len(turns) > 0:
+		*r = append(turns[1:], turns[0])
+		return inside[turns[0]], true
 	}
-	if ok {
-		*r = append(turns, chosen.ID)
-	} else {
-		*r = nil
-	}
-	return chosen, ok
+	*r = nil
+	return gossip.Member{}, false
 }
