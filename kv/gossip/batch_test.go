@@ -113,7 +113,6 @@ func TestHeadsRest(t *testing.T) {
 	})
 }
 
-// A change that is never pushed is found by the briefs in probes.
 func TestStarvedNodesSendHeadsOnlyWithProbes(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		var starvation sleep.Starvation
@@ -131,6 +130,7 @@ func TestStarvedNodesSendHeadsOnlyWithProbes(t *testing.T) {
 	})
 }
 
+// A change that is never pushed is found by the briefs in probes.
 func TestProbesFindAChangeWhileHeadsRest(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		planes := withPlanes(c)
