@@ -178,7 +178,8 @@ func TestReconcilerReports(t *testing.T) {
 			members = append(members, Member{Node: node, Votes: true, Alive: true})
 		}
 		go a.Reconcile(t.Context(), func() []Member { return members })
-		for began := time.Now(); time.Since(began) < 2500*time.Millisecond; elapse(70 * time.Millisecond) {
+		// The second check comes at the next beat, which can be sooner than a write arrives, so the third one may be needed.
+		for began := time.Now(); time.Since(began) < 4*reconcileInterval; elapse(70 * time.Millisecond) {
 			g.put(a, time.Now().String())
 		}
 		same(t, "role", a.Peers()[1].Role, RoleVoter)
