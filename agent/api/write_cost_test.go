@@ -24,6 +24,8 @@ func BenchmarkWrite(b *testing.B) {
 			for _, row := range [][2]string{
 				{"routes/open", `{"hosts":["new.test"],"path":"/%d","backends":["http://127.0.0.1:1"]}`},
 				{"routes/keyed", `{"hosts":["h1.test"],"path":"/keyed/%d","backends":["http://127.0.0.1:2"],"credentials":{"apiKey":{}}}`},
+				{"clusters/shop", `{"destinations":{"a":"http://127.0.0.1:3%03d"}}`},
+				{"clusters/shop", `{"destinations":{"a":"http://127.0.0.1:1%03d"}}`}, // other routes have these addresses
 				{"consumers/ann", `{"description":"%d"}`},
 				{"policies/p", `{"limit":%d}`},
 				{"config/timeouts", `{"timeout":"%dms"}`},
@@ -31,7 +33,7 @@ func BenchmarkWrite(b *testing.B) {
 				b.Run(row[0], func(b *testing.B) {
 					b.ReportAllocs()
 					for i := 1; b.Loop(); i++ {
-						r, _ := http.NewRequestWithContext(b.Context(), "PUT", server.URL+"/v1/kv/gateway/"+row[0], strings.NewReader(fmt.Sprintf(row[1], i)))
+						r, _ := http.NewRequestWithContext(b.Context(), "PUT", server.URL+"/v1/kv/gateway/"+row[0], strings.NewReader(fmt.Sprintf(row[1], i%1000)))
 						r.Header.Set("Content-Type", "application/json")
 						response, err := server.Client().Do(r)
 						if err != nil {
@@ -53,7 +55,7 @@ func BenchmarkWrite(b *testing.B) {
 	}
 }
 
-// serveManyRoutes returns the API of a node with 100,000 routes. Every tenth has the restriction.
+// serveManyRoutes returns the API of a node with 100,000 routes. Every tenth has the restriction, and half use one cluster.
 func serveManyRoutes(b *testing.B, restriction string) *httptest.Server {
 	store, err := kv.Open(kv.Options{})
 	if err != nil {
@@ -62,9 +64,12 @@ func serveManyRoutes(b *testing.B, restriction string) *httptest.Server {
 	b.Cleanup(func() { store.Close() })
 	unchecked := consensus.NewSingle(store, func(_, _ kv.View) error { return nil })
 	for host := range 1000 {
-		var ops []kv.Op
+		ops := []kv.Op{kv.Put("gateway/clusters/shop", []byte(`{"destinations":{"a":"http://127.0.0.1:3"}}`))}
 		for i := range 100 {
 			value := fmt.Sprintf(`{"hosts":["h%d.test"],"path":"/r%d/{**rest}","backends":["http://127.0.0.1:%d"]`, host, i, 1000+host)
+			if i%2 == 1 {
+				value = fmt.Sprintf(`{"hosts":["h%d.test"],"path":"/r%d/{**rest}","cluster":"shop"`, host, i)
+			}
 			if i%10 == 0 {
 				value += restriction
 			}

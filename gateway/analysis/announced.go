@@ -95,7 +95,7 @@ func CopyProblem(p *plan.Plan, r *plan.Route, inherits bool) string {
 		return "it is not served (agent routes list --all shows why)"
 	}
 	// A copy gets the service's access rules from its instances. Configured destinations carry no such rules.
-	if len(r.Cluster.Policy.Destinations) > 0 && p.ProtectsItself(r) {
+	if len(p.Resolve(r.Cluster).Policy.Destinations) > 0 && p.ProtectsItself(r) {
 		return "its access rules would not apply to the configured destinations of cluster " + r.ID
 	}
 	announced := r.Rules(nil)[0]

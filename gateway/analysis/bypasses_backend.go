@@ -122,7 +122,9 @@ func matchesPath(r *plan.Route, path string) bool {
 // sorted by target, so an entrance is directly followed by those with longer prefixes.
 func (s *bypassSearch) entrances() (list []entrance, routes map[entrance][]*plan.Route) {
 	shared := map[string]string{} // by backend, the beginning that the paths of all changed routes have
+	searches := pathSearches{}
 	for _, r := range s.changed {
+		searches.add(backendsOf(s.After, r), r.PathStarts())
 		start := startAtBackend(r.Spec)
 		for backend := range backendsOf(s.After, r) {
 			shared[backend] = cmp.Or(shared[backend], start)
@@ -132,7 +134,8 @@ func (s *bypassSearch) entrances() (list []entrance, routes map[entrance][]*plan
 		}
 	}
 	routes = map[entrance][]*plan.Route{}
-	for _, v := range s.After.Results.Under(plan.RoutePrefix) {
+	for _, key := range s.routesFound(searches.withClusters(s.Change)) {
+		v := s.After.Results.Get(key)
 		for backend := range backendsOf(s.After, v.Route) {
 			wanted := shared[backend]
 			if wanted == "" {

@@ -24,42 +24,32 @@ func (c *Change) edits() []plan.Change {
 }
 
 // apartFromOthers returns a function that compares two versions of a cluster. It returns true unless the new version gains an
-// endpoint that another cluster has too. The function caches its results, because a cluster may have thousands of routes.
+// endpoint that another cluster has too, and some route has access rules. The function caches its results, because a cluster may have
+// thousands of routes.
 func (c *Change) apartFromOthers() func(was, is *plan.Cluster) bool {
-	shared, joins := sync.OnceValue(c.sharedEndpoints), map[[2]*plan.Cluster]bool{}
+	hasRules := sync.OnceValue(func() bool { return protectsBackends(c.Before) || protectsBackends(c.After) })
+	joins := map[[2]*plan.Cluster]bool{}
 	return func(was, is *plan.Cluster) bool {
 		pair := [2]*plan.Cluster{was, is}
 		if _, known := joins[pair]; !known && was != is {
 			joins[pair] = slices.ContainsFunc(is.Destinations, func(d plan.Destination) bool {
 				had := slices.ContainsFunc(was.Destinations, func(old plan.Destination) bool { return old.Endpoint() == d.Endpoint() })
-				return !had && shared()[d.Endpoint()]
+				return !had && hasRules() && c.sharesEndpoint(is, d.Endpoint())
 			})
 		}
 		return !joins[pair]
 	}
 }
 
-// sharedEndpoints returns the endpoints that belong to several clusters, before or after the change. If no route has access
-// rules, it returns nil, because there is nothing to bypass.
-func (c *Change) sharedEndpoints() map[string]bool {
-	if !protectsBackends(c.Before) && !protectsBackends(c.After) {
-		return nil
-	}
-	shared, first, seen := map[string]bool{}, map[string]*plan.Cluster{}, map[*plan.Cluster]bool{}
-	for _, p := range []*plan.Plan{c.Before, c.After} {
-		for _, v := range p.Results.Under(plan.RoutePrefix) {
-			for _, cluster := range slices.DeleteFunc(p.ClustersOf(v.Route), func(c *plan.Cluster) bool { return seen[c] }) {
-				seen[cluster] = true
-				for _, d := range cluster.Destinations {
-					endpoint := d.Endpoint()
-					other := cmp.Or(first[endpoint], cluster)
-					first[endpoint] = other
-					shared[endpoint] = shared[endpoint] || other.ID != cluster.ID || other.Named != cluster.Named
-				}
-			}
+// sharesEndpoint reports whether the routes of another cluster reach an endpoint of a cluster, before or after the change.
+func (c *Change) sharesEndpoint(cluster *plan.Cluster, endpoint string) bool {
+	return slices.ContainsFunc([]*plan.Plan{c.Before, c.After}, func(p *plan.Plan) bool {
+		backends := c.withClusters(p, []string{endpoint})
+		if cluster.Named {
+			return p.HasRoutesAt(xslices.Except(backends, cluster.ID), "")
 		}
-	}
-	return shared
+		return p.HasRoutesAt(backends, plan.RoutePrefix+cluster.ID)
+	})
 }
 
 // keepsRoute reports whether a changed result is a configured route that selects and checks requests exactly as before.

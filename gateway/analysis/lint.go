@@ -109,7 +109,7 @@ func (c *Change) routes(all bool) iter.Seq[*plan.Route] {
 // gateway/config/timeouts can limit the timeout of any route. The rule then checks all keys of its kind, and not only the changed
 // ones.
 //
-// A change of a route's cluster or policy needs no cause, because it changes the route's result too.
+// A change of a route's cluster or policy needs no cause, because it changes the result of each route that it affects.
 type cause func(*Change) bool
 
 func afterKeys(prefixes ...string) cause {
@@ -121,7 +121,10 @@ func afterTenantNames(c *Change) bool {
 }
 
 func afterTenantClusters(c *Change) bool {
-	return c.After.Settings.Tenancy != nil && c.touches(plan.TenantPrefix, plan.ClusterPrefix)
+	mayCloseCluster := func(change plan.Change) bool {
+		return strings.HasPrefix(change.Key, plan.ClusterPrefix) && !change.KeepsRoutes()
+	}
+	return c.After.Settings.Tenancy != nil && (c.touches(plan.TenantPrefix) || slices.ContainsFunc(c.changes, mayCloseCluster))
 }
 
 func afterConsumers(c *Change) bool {

@@ -108,7 +108,7 @@ func (s *sampler) isRequired(p protectedSample, guard *plan.Route) bool {
 // released returns an opening if a guard no longer binds a sample, because it is deleted, narrowed or moved to another backend.
 func (s *sampler) released(p protectedSample) *opening {
 	old, now := p.guard, s.After.Results.Get(p.guard.Key).OperatorsRoute()
-	if !p.guardEdited || !old.Protects() || old == now {
+	if !p.guardEdited || !old.Protects() {
 		return nil
 	}
 	isWeakenedOnPurpose := now != nil && (!now.Protects() ||
@@ -269,7 +269,7 @@ type Inheritance struct {
 
 // Inherited returns the inheritances that are new with a change.
 func Inherited(c Change) (found []Inheritance) {
-	c.changes = slices.Collect(c.After.Since(c.Before))
+	c.findChanges()
 	for _, e := range inheritedAccess(&c) {
 		r, guard := c.After.Results.Get(e.Key).GetRoute(), c.After.Results.Get(e.others[0]).OperatorsRoute()
 		found = append(found, Inheritance{e.Fault, !r.StatesAccess() && forwardedDepth(r) >= forwardedDepth(guard)})

@@ -57,7 +57,7 @@ func (c *Change) protectedSamples() *protectedSamples {
 		editedBefore, editedAfter = selection.Only(c.Before, keys), selection.Only(c.After, keys)
 		hosts = selection.AllHosts
 	}
-	exposed := s.exposedBy(keys, editedBefore, editedAfter)
+	exposed := s.exposedBy(keys, map[*plan.Plan]*selection.Protections{c.Before: editedBefore, c.After: editedAfter})
 	if c.Budget == 0 {
 		s.work += samplesPerRelated * len(exposed)
 	}
@@ -113,20 +113,23 @@ func (c *Change) editedRoutes() map[string]bool {
 }
 
 // exposedBy returns the keys of the routes whose protection may change with the edited routes. The value is true if the route may get
-// other requests than before, so that all guards count for it, and not only the edited ones. indexes have those edited guards.
-func (s *sampler) exposedBy(edited []string, indexes ...*selection.Protections) map[string]bool {
+// other requests than before, so that all guards count for it, and not only the edited ones. indexes has the edited guards of each plan.
+func (s *sampler) exposedBy(edited []string, indexes map[*plan.Plan]*selection.Protections) map[string]bool {
 	exposed := map[string]bool{}
-	for _, index := range indexes {
-		for key := range s.After.RoutesTo(index.GuardedBackends()) {
-			exposed[key] = false
-		}
+	searches := pathSearches{}
+	for p, index := range indexes {
 		for guard := range index.Routes() {
-			if guard.Spec.NamesPaths() {
+			searches.add(slices.Values(p.ListedBackends(guard)), guardedStarts(guard))
+			onlyMoves := s.Before.Results.Get(guard.Key) == s.After.Results.Get(guard.Key) // it binds the routes inside it at any backend
+			if guard.Spec.NamesPaths() && !onlyMoves {
 				for _, inside := range s.near(s.RoutesAfter.Served, foldedIgnoringCase(guard), func(*routing.Rule) bool { return true }) {
 					exposed[inside.Key] = false
 				}
 			}
 		}
+	}
+	for _, key := range s.routesFound(searches.withClusters(s.Change)) {
+		exposed[key] = false
 	}
 	for _, key := range edited {
 		exposed[key] = true

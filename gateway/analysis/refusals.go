@@ -18,7 +18,7 @@ import (
 // Refusals returns the critical findings of Review, for which a write is refused. If there are none, it is much faster than
 // Review. If c.Done is closed, some findings may be missing.
 func Refusals(c Change) Report {
-	c.changes = slices.Collect(c.After.Since(c.Before))
+	c.findChanges()
 	found, gaveUp := openings(&c)
 	others := len(bypassedMaintenance(&c)) + len(conflictingGuards(&c)) + len(missingVersions(&c))
 	if len(found)+others == 0 && !gaveUp {
@@ -262,7 +262,7 @@ func Protectors(c Change) (keys []string) {
 	if !protectsBackends(c.Before) {
 		return nil
 	}
-	c.changes = slices.Collect(c.After.Since(c.Before))
+	c.findChanges()
 	s := newSampler(&c)
 	for _, change := range c.edits() {
 		for _, own := range []*routing.Rule{ruleOf(change.Old.GetRoute()), ruleOf(change.Now.GetRoute())} {

@@ -13,7 +13,7 @@ import (
 
 // Review returns the findings that are new with a change. If codes are given, it runs only their rules.
 func Review(c Change, codes ...string) Report {
-	c.changes = slices.Collect(c.After.Since(c.Before))
+	c.findChanges()
 	selects := func(code string) bool { return codes == nil || code == NotReviewed || slices.Contains(codes, code) }
 	report := c.run(func(r rule) bool { return selects(r.code) })
 	if selects(requestsOpened) && !c.isDone() {

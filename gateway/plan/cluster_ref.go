@@ -8,10 +8,10 @@ import (
 )
 
 // ClusterRef is a route's reference to a cluster. It has no destinations, so the route stays the same when an instance
-// comes or goes. Plan.Resolve returns the cluster with the destinations that it has in a plan.
+// comes or goes, or a backend moves. Plan.Resolve returns the cluster with the destinations that it has in a plan.
 type ClusterRef struct {
 	ID     string
-	Policy *spec.Cluster
+	Policy *spec.Cluster // for a named cluster, only the fields that policyOfRoutes keeps
 	Named  bool // the cluster is in Plan.Results; false if it belongs to one route
 	// HasSubsets is set if a request's version or endpoint, or a standby, may limit the choice of destinations.
 	HasSubsets bool
@@ -31,9 +31,32 @@ func (c *Cluster) withRef() *Cluster {
 	}
 	if !c.Named {
 		ref.own = c
+	} else if c.Policy != defaultPolicy {
+		ref.Policy = policyOfRoutes(*c.Policy)
 	}
 	c.Ref = ref
 	return c
+}
+
+// policyOfRoutes returns a cluster's policy without the fields that only the cluster itself reads. A write of these fields leaves
+// its routes unchanged. A new field makes them change, which is safe, until someone adds it here.
+func policyOfRoutes(c spec.Cluster) *spec.Cluster {
+	c.Meta, c.Destinations = spec.Meta{}, nil
+	c.LoadBalancing, c.HashOn, c.SlowStart, c.PreferRegion = "", "", 0, nil
+	c.Health, c.AllowDegraded, c.PanicPercent = nil, nil, nil
+	c.MaxConnections, c.MaxConcurrent, c.MaxLongLived, c.AdaptiveConcurrency, c.Queue = 0, 0, 0, nil, nil
+	c.TLS, c.HTTP2, c.FinishAbandoned, c.RefuseLocal = nil, "", false, false
+	if r := c.Resilience; r != nil {
+		c.Resilience = nil
+		if r.Timeout+r.ConnectTimeout > 0 {
+			c.Resilience = &spec.Resilience{Timeout: r.Timeout, ConnectTimeout: r.ConnectTimeout}
+		}
+	}
+	if c.Versions != nil {
+		c.Versions = new(*c.Versions)
+		c.Versions.Default = ""
+	}
+	return &c
 }
 
 // Resolve returns the cluster to which a route refers, with the destinations that it has in this plan. It returns nil only for nil.
@@ -60,7 +83,7 @@ func (p *Plan) ClustersOf(r *Route) (clusters []*Cluster) {
 }
 
 // updateCluster validates a cluster and records the result. It returns the keys of the routes that must then be validated again.
-// These are all the cluster's routes only if sameForRoutes is false, so they are usually few when an instance comes or goes.
+// These are all the cluster's routes only if sameForRoutes is false, so they are usually few when destinations change.
 func (p *planner) updateCluster(key string) (routes []string) {
 	old, v := p.resultEdit.Get(key).GetCluster(), p.validateCluster(key)
 	p.record(key, v)
@@ -72,7 +95,8 @@ func (p *planner) updateCluster(key string) (routes []string) {
 		return p.usersOf(IDOf(key), RoutePrefix)
 	}
 	now.Ref = old.Ref
-	if !sameSource(old, now) {
+	// The mirrors and authentication services of a replaced cluster are copies of its configuration.
+	if !sameSource(old, now) || (now.Replaced() && old.Policy != now.Policy) {
 		routes = p.usersOf(key, RoutePrefix)
 	}
 	if own := RoutePrefix + now.ID; slices.Contains(p.resultEdit.Get(own).dependencies(), now.ID) {
@@ -88,7 +112,14 @@ func sameForRoutes(a, b *Cluster) bool {
 	if a == nil || b == nil || a.formed || b.formed {
 		return false
 	}
-	return *a.Ref == *b.Ref && a.Invalid == b.Invalid && a.guarded == b.guarded && reflect.DeepEqual(a.claims, b.claims)
+	sameOrigin := a.reserved == b.reserved && (a.Policy == defaultPolicy) == (b.Policy == defaultPolicy)
+	return sameOrigin && a.Invalid == b.Invalid && a.guarded == b.guarded && reflect.DeepEqual(a.Ref, b.Ref) && reflect.DeepEqual(a.claims, b.claims)
+}
+
+// KeepsRoutes reports whether a change is to a cluster whose routes stay the same, and whose destinations keep their source.
+func (c Change) KeepsRoutes() bool {
+	old, now := c.Old.GetCluster(), c.Now.GetCluster()
+	return old != nil && now != nil && old.Ref == now.Ref && sameSource(old, now)
 }
 
 // sameSource reports whether two versions of a cluster get their destinations from the same source, both have some or

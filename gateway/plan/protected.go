@@ -2,7 +2,6 @@ package plan
 
 import (
 	"cmp"
-	"iter"
 	"slices"
 	"strings"
 
@@ -12,8 +11,6 @@ import (
 )
 
 // This file says which routes protect their paths, and at which backends. Package selection applies that to requests.
-//
-// A backend is named by the id of a cluster, or by an endpoint such as 10.0.0.5:80.
 
 // HasCheck reports whether the route's own fields ask who the caller is. Filters such as httpsOnly and ipDenyList don't.
 func (r *Route) HasCheck() bool {
@@ -127,126 +124,6 @@ func (r *Route) TrustedHeaders() (names []string) {
 		}
 	}
 	return names
-}
-
-// ListedBackends returns the sorted ids of a route's clusters, and the endpoints that operators have listed for them. The addresses
-// of instances don't count, because a service could otherwise close any backend by announcing its address.
-func (p *Plan) ListedBackends(r *Route) (backends []string) {
-	add := func(id spec.ClusterID) {
-		backends = append(backends, string(id))
-		backends = append(backends, p.Results.Get(ClusterPrefix+string(id)).GetCluster().ListedEndpoints()...)
-	}
-	for _, address := range r.Spec.Backends {
-		backends = append(backends, Destination{Address: address}.Endpoint())
-	}
-	if r.Spec.Cluster != "" {
-		add(r.Spec.Cluster)
-	} else if len(r.Spec.Backends) > 0 && p.Results.Get(r.Key) != nil && p.Results.Get(r.Key).Replaced == r {
-		backends = append(backends, r.ID) // the instances of the service with its id stand in for them
-	}
-	for _, share := range r.Spec.Split {
-		add(share.Cluster)
-	}
-	return xslices.Distinct(backends)
-}
-
-// ReachedBackends returns the backends to which a route forwards, with the addresses of instances, in no particular order.
-func (p *Plan) ReachedBackends(r *Route) (backends []string) {
-	for _, c := range p.ClustersOf(r) {
-		if c.Named {
-			backends = append(backends, c.ID)
-		}
-		backends = append(backends, c.Endpoints()...)
-	}
-	return backends
-}
-
-// Endpoints returns the endpoints of all destinations. c may be nil.
-func (c *Cluster) Endpoints() []string {
-	if c == nil {
-		return nil
-	}
-	return xslices.Map(c.Destinations, Destination.Endpoint)
-}
-
-// ListedEndpoints returns the endpoints that an operator has listed. c may be nil.
-func (c *Cluster) ListedEndpoints() (endpoints []string) {
-	if c == nil || c.Discovery != nil {
-		return nil
-	}
-	for _, d := range c.Destinations {
-		if d.Instance == nil {
-			endpoints = append(endpoints, d.Endpoint())
-		}
-	}
-	return endpoints
-}
-
-// SharedEndpoints returns the sorted endpoints of a cluster that several routes or clusters list, or that its instances have and one
-// lists.
-func (p *Plan) SharedEndpoints(c *Cluster) (shared []string) {
-	for _, d := range c.Destinations {
-		others := -1
-		if d.Instance != nil || c.Discovery != nil {
-			others = 0
-		}
-		for range p.keysListing(d.Endpoint()) {
-			others++
-			if others > 0 {
-				shared = append(shared, d.Endpoint())
-				break
-			}
-		}
-	}
-	return xslices.Distinct(shared)
-}
-
-// RoutesTo yields the keys of the routes that name one of the backends, or a cluster that lists it. A key may occur several times.
-// The cost doesn't depend on the number of other routes.
-func (p *Plan) RoutesTo(backends []string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		var keys []string
-		for _, backend := range backends {
-			keys = append(keys, ClusterPrefix+backend)
-			keys = slices.AppendSeq(keys, p.keysListing(backend))
-		}
-		for _, key := range xslices.Distinct(keys) {
-			if strings.HasPrefix(key, RoutePrefix) && !yield(key) {
-				return
-			}
-			for user := range p.RoutesUsing(key) {
-				if !yield(user) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// keysListing yields the keys of the routes and clusters that list an endpoint.
-func (p *Plan) keysListing(endpoint string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for entry := range p.backends.Under(endpoint + " ") {
-			if !yield(entry[len(endpoint)+1:]) {
-				return
-			}
-		}
-	}
-}
-
-// indexBackends updates Plan.backends for a key whose result changes. old and now may be nil.
-func (p *planner) indexBackends(key string, old, now *Result) {
-	listed := func(v *Result) []string { return cmp.Or(v.GetCluster(), v.ownCluster()).ListedEndpoints() }
-	before, after := listed(old), listed(now)
-	if slices.Equal(before, after) {
-		return
-	}
-	for _, endpoint := range before {
-		p.backendEdit.Del(endpoint + " " + key)
-	}
-	for _, endpoint := range after {
-		p.backendEdit.Set(endpoint+" "+key, struct{}{})
-	}
 }
 
 // ProtectsWhileDisabled reports whether the result has a disabled route that keeps its paths closed. v may be nil.

@@ -172,19 +172,10 @@ func (x *Protections) Routes() iter.Seq[*plan.Route] {
 	}
 }
 
-// GuardedBackends returns the backends of all indexed routes.
-func (x *Protections) GuardedBackends() []string {
-	return x.backendsOf(func(*group) bool { return true })
-}
-
 // HostedBackends returns the backends at which a route protects a path only on certain hosts.
-func (x *Protections) HostedBackends() []string {
-	return x.backendsOf(func(g *group) bool { return g.hosted.Len() > 0 })
-}
-
-func (x *Protections) backendsOf(counts func(*group) bool) (backends []string) {
+func (x *Protections) HostedBackends() (backends []string) {
 	for _, g := range cmp.Or(x, new(Protections)).groups.Under("") {
-		if counts(g) {
+		if g.hosted.Len() > 0 {
 			backends = append(backends, g.backends...)
 		}
 	}
