@@ -94,7 +94,7 @@ func shadowing(n *node) {
 }
 
 // contracts returns a request for each documented response, by operation and status.
-// TestEveryOperationRejectsForeignRequests covers 403 and 415.
+// TestEveryOperationRejectsForeignRequests covers 403 and 415, and the tests of tokens cover 401.
 func contracts() map[string]contract {
 	large := `"` + strings.Repeat("a", kv.MaxValueBytes) + `"`
 	huge := `{"values":{"a":"` + strings.Repeat("a", 17<<20) + `"}}`
@@ -291,7 +291,7 @@ func TestResponsesMatchDescription(t *testing.T) {
 	for path, operations := range d.Paths {
 		for method, operation := range operations {
 			for status, response := range operation.Responses {
-				if status == "default" || status == "403" || status == "415" {
+				if status == "default" || status == "401" || status == "403" || status == "415" {
 					continue
 				}
 				name := operation.OperationID + " " + status

@@ -1,7 +1,7 @@
 // Package api is the agent's HTTP API: keys, transactions, watches, and the state of the node.
 //
-// All operations are in one table (operations.go). The dispatcher, /v1/openapi.json, docs/reference/api.md and
-// the contract test use that table, so they always agree.
+// All operations are in one table (operations.go). The dispatcher, /v1/openapi.json, api.md and openapi.json in
+// docs/reference, and the contract test use that table, so they always agree.
 //
 // There are three kinds of listeners. On the unix socket, the file mode determines who is trusted. On TCP, other
 // users need a token. And because web pages can make a browser send requests to loopback, every request must have a

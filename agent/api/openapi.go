@@ -2,10 +2,13 @@ package api
 
 import (
 	"encoding/json"
+	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 
+	"grapevine/agent/apitoken"
 	"grapevine/agent/operation"
 )
 
@@ -16,7 +19,7 @@ type object = map[string]any
 
 // openAPI returns the OpenAPI 3.1 description of ops, as JSON.
 func openAPI(ops []operation.Operation) []byte {
-	schemas := schemas{}
+	schemas := schemas{byName: object{}, types: map[string]reflect.Type{}}
 	paths := object{}
 	for _, op := range ops {
 		path := pathOf(op)
@@ -31,11 +34,9 @@ func openAPI(ops []operation.Operation) []byte {
 			"title": "Grapevine agent", "version": "1",
 			"description": "The API of one node. Errors are problem documents (RFC 9457). The slashes of a key are not escaped in a path.",
 		},
-		"servers": []object{{"url": "http://127.0.0.1:8500"}},
-		"paths":   paths,
-		"components": object{"schemas": schemas, "securitySchemes": object{bearerScheme: object{
-			"type": "http", "scheme": "bearer", "description": "a token that gateway/config/announce checks",
-		}}},
+		"servers":    []object{{"url": "http://127.0.0.1:8500"}},
+		"paths":      paths,
+		"components": object{"schemas": schemas.byName, "securitySchemes": securitySchemes()},
 	}, "", "  ")
 	if err != nil { // made of maps, slices and strings
 		panic(err)
@@ -43,27 +44,63 @@ func openAPI(ops []operation.Operation) []byte {
 	return append(document, '\n')
 }
 
-// bearerScheme is the name of the description's security scheme for bearer tokens.
-const bearerScheme = "token"
+// The names of the security schemes.
+const (
+	apiTokenScheme    = "apiToken"
+	certificateScheme = "clientCertificate"
+	grantScheme       = "token" // generated clients have this name
+)
+
+// securitySchemes returns the OpenAPI security scheme objects, by name.
+func securitySchemes() object {
+	return object{
+		apiTokenScheme: object{
+			"type": "http", "scheme": "bearer",
+			"description": "A token from agent token create. Each operation names the role that it needs: write includes read, and admin includes all. " +
+				"Clients of the unix socket need no token. Nor do clients on loopback whose user may open that socket, unless a proxy has forwarded the request.",
+		},
+		certificateScheme: object{
+			"type":        "mutualTLS",
+			"description": "Replaces the token on the listener for other hosts, if the node runs with --admin-client-ca.",
+		},
+		grantScheme: object{"type": "http", "scheme": "bearer", "description": "A token that gateway/config/announce checks."},
+	}
+}
+
+// security returns the OpenAPI security requirements of op, of which a client must meet one.
+func security(op operation.Operation) []object {
+	if op.Role == operation.Anonymous {
+		return []object{}
+	}
+	roles := []apitoken.Role{op.Role}
+	if op.Allows.Announcers {
+		roles = append(roles, apitoken.RoleAnnounce)
+	}
+	alternatives := []object{{}} // trusted local users present nothing
+	for _, role := range roles {
+		alternatives = append(alternatives, object{apiTokenScheme: []apitoken.Role{role}}, object{certificateScheme: []apitoken.Role{role}})
+	}
+	if op.Bearer {
+		alternatives = append(alternatives, object{grantScheme: []string{}})
+	}
+	return alternatives
+}
 
 // describe returns the OpenAPI operation object for op, and adds the schemas that it refers to to s.
 func describe(op operation.Operation, s schemas) object {
-	o := object{"operationId": op.Name, "summary": op.Summary, "responses": responses(op, s)}
+	o := object{"operationId": op.Name, "summary": op.Summary, "security": security(op), "responses": responses(op, s)}
 	if op.Text != "" {
 		o["description"] = op.Text
 	}
 	if params := parameters(op); len(params) > 0 {
 		o["parameters"] = params
 	}
-	if op.Bearer {
-		o["security"] = []object{{}, {bearerScheme: []string{}}} // the token is optional
-	}
 	if op.Body != nil {
 		content := object{}
 		for _, media := range op.Body.Types {
 			content[media] = object{"schema": s.of(op.Body.Document)}
 		}
-		o["requestBody"] = object{"required": true, "content": content}
+		o["requestBody"] = object{"required": true, "content": content, "description": fmt.Sprintf("at most %d KiB", op.Body.Limit>>10)}
 	}
 	return o
 }
@@ -103,6 +140,8 @@ var pathParams = map[string]string{
 	"key":      "the key, with its slashes",
 	"node":     "the node, by name or id",
 	"id":       "the id",
+	"name":     "the name",
+	"host":     "the host name",
 	"lease":    "the id of the lease, from its first event",
 	"route":    "the id of the route that the instance serves",
 	"instance": "the id of the instance",
@@ -125,7 +164,14 @@ func responses(op operation.Operation, s schemas) object {
 		if _, isValue := a.Document.(valueOrEnvelope); isValue { // a free key can have any bytes
 			r["content"].(object)[operation.TypeBytes] = object{}
 		}
-		responses[strconv.Itoa(a.Status)] = r
+		if a.Events != nil {
+			r["x-events"] = s.ofEach(a.Events) // OpenAPI 3.1 has no field for the items of a stream
+		}
+		status := strconv.Itoa(a.Status)
+		if earlier, exists := responses[status].(object); exists {
+			r["description"] = fmt.Sprintf("%s; %s", earlier["description"], a.Text)
+		}
+		responses[status] = r
 	}
 	responses["default"] = object{
 		"description": "any other problem, for example internal: an error in the agent",
@@ -134,9 +180,14 @@ func responses(op operation.Operation, s schemas) object {
 	return responses
 }
 
-// allAnswers returns the responses that op declares, and the errors 403 and 415 that a TCP listener may send before op runs.
+// allAnswers returns the responses that op declares, and the errors 401, 403 and 415 that a listener may send before op runs.
 func allAnswers(op operation.Operation) []operation.Response {
-	answers := append(slices.Clone(op.Responses), operation.Fails(403, "forbidden_host, forbidden_origin: on TCP, a request that a web page could have sent"))
+	answers := append(slices.Clone(op.Responses),
+		operation.Fails(401, "unauthorized: the token is wrong, or a required one is missing"),
+		operation.Fails(403, "forbidden_host, forbidden_origin: on TCP, a request that a web page could have sent"))
+	if op.Role != operation.Anonymous {
+		answers = append(answers, operation.Fails(403, "denied: the token's role or prefixes don't allow it"))
+	}
 	if op.Body != nil {
 		answers = append(answers, operation.Fails(415, "unsupported_content_type: on TCP"))
 	}

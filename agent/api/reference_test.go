@@ -2,14 +2,10 @@ package api
 
 import (
 	"bytes"
-	"encoding"
 	"encoding/json"
 	"flag"
 	"fmt"
-	"maps"
 	"net/http"
-	"os"
-	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -18,42 +14,33 @@ import (
 	"testing"
 	"time"
 
-	"grapevine/agent/announcing"
+	"grapevine/agent/acme"
 	"grapevine/agent/operation"
+	"grapevine/internal/testing/testutil"
 )
 
 //go:generate go test -run ^TestReferenceIsCurrent$ -update
 
-var update = flag.Bool("update", false, "write docs/reference/api.md")
-
-const referencePath = "../../docs/reference/api.md"
+var update = flag.Bool("update", false, "write api.md and openapi.json in docs/reference")
 
 func TestReferenceIsCurrent(t *testing.T) {
-	want := reference(allOperations())
-	if *update {
-		if err := os.MkdirAll(filepath.Dir(referencePath), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(referencePath, want, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	got, err := os.ReadFile(referencePath)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(got, want) {
-		t.Errorf("%s is out of date: run go generate ./agent/api", referencePath)
-	}
+	ops := allOperations()
+	testutil.GeneratedFile(t, "../../docs/reference/api.md", reference(ops), *update)
+	testutil.GeneratedFile(t, "../../docs/reference/openapi.json", openAPI(ops), *update)
 }
+
+// documentsOnPage are the types that the manual links to. The page only names the others, whose fields are in openapi.json.
+var documentsOnPage = []reflect.Type{reflect.TypeFor[operation.Problem](), reflect.TypeFor[acme.HostStatus]()}
 
 // referenceHead has " in place of backticks.
 const referenceHead = `# HTTP API
 
 <!-- Generated from the table in agent/api/operations.go by go generate ./agent/api. Do not edit. -->
 
-Each node serves the API on a unix socket (mode 0660) and on TCP, by default at 127.0.0.1:8500. "/v1/openapi.json" describes
-it in OpenAPI 3.1. [Security](../operations/security.md) says who needs a token.
+Each node serves the API on a unix socket (mode 0660) and on TCP, by default at 127.0.0.1:8500. [Security](../operations/security.md) says who needs a token.
+
+[openapi.json](openapi.json) describes the API in OpenAPI 3.1, and each node serves its own version at "/v1/openapi.json". It has the role
+that each operation needs and, in "components.schemas", the fields of all documents that this page names, such as Written or Envelope.
 
 - A revision is "epoch.number", such as "1.1842"; in requests, "1842" means the current epoch. The ETag of a value is its revision.
 - The slashes of a key are not escaped in a path.
@@ -87,8 +74,8 @@ func reference(ops []operation.Operation) []byte {
 	for _, op := range ops {
 		writeOperation(&b, op, rows)
 	}
-	b.WriteString("\n## Documents\n")
-	for _, t := range documentTypes(ops) {
+	b.WriteString("\n## Documents\n\nThe other documents are in [openapi.json](openapi.json).\n")
+	for _, t := range documentsOnPage {
 		writeDocument(&b, t)
 	}
 	return b.Bytes()
@@ -198,7 +185,7 @@ func writeNames(b *bytes.Buffer, kind string, rows []row, include func(row) bool
 	}
 }
 
-// named links to a document.
+// named returns the name of a document's type after the text in before, or "" if the document has no fixed type.
 func named(before string, document any) string {
 	switch document.(type) {
 	case nil, anyValue:
@@ -206,84 +193,11 @@ func named(before string, document any) string {
 	case valueOrEnvelope:
 		document = Envelope{}
 	}
-	t := reflect.TypeOf(document)
-	if t.Kind() == reflect.Slice {
-		return before + typeName(t)
-	}
-	name := nameOf(t)
-	return fmt.Sprintf("%s[%s](#%s)", before, name, strings.ToLower(name))
-}
-
-// documentTypes are the documents of the operations and of the events, and all that they are made of, by name.
-func documentTypes(ops []operation.Operation) []reflect.Type {
-	found := map[string]reflect.Type{}
-	for _, op := range ops {
-		if op.Body != nil {
-			collect(found, op.Body.Document)
-		}
-		for _, a := range allAnswers(op) {
-			collect(found, a.Document)
-		}
-	}
-	for _, event := range []any{
-		Change{},
-		State{},
-		Sync{},
-		Reset{},
-		End{},
-		announcing.Accepted{},
-		announcing.Applied{},
-		announcing.StatusChange{},
-		announcing.Conflict{},
-		announcing.Draining{},
-		announcing.Drained{},
-		announcing.Ended{},
-		announcing.Alive{},
-		announcing.Dial{},
-	} {
-		collect(found, event)
-	}
-	types := slices.Collect(maps.Values(found))
-	slices.SortFunc(types, func(a, b reflect.Type) int { return strings.Compare(nameOf(a), nameOf(b)) })
-	return types
-}
-
-func collect(found map[string]reflect.Type, document any) {
-	switch document.(type) {
-	case nil, anyValue, valueOrEnvelope: // keys.md describes the values
-	default:
-		collectType(found, reflect.TypeOf(document))
-	}
-}
-
-func collectType(found map[string]reflect.Type, t reflect.Type) {
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Map:
-		collectType(found, t.Elem())
-	case reflect.Struct:
-		if t.Implements(reflect.TypeFor[encoding.TextMarshaler]()) { // text in a document
-			return
-		}
-		name := nameOf(t)
-		if other := found[name]; other != nil && other != t {
-			panic(fmt.Sprintf("documents %s and %s are both called %s: give one another name in nameOf", t, other, name))
-		}
-		if found[name] != nil {
-			return
-		}
-		found[name] = t
-		for _, f := range fieldsOf(t) {
-			collectType(found, f.typ)
-		}
-	}
+	return before + typeName(reflect.TypeOf(document))
 }
 
 func writeDocument(b *bytes.Buffer, t reflect.Type) {
 	fmt.Fprintf(b, "\n### %s\n\n", nameOf(t))
-	if t.NumField() == 0 {
-		b.WriteString("An empty object.\n")
-		return
-	}
 	b.WriteString("| field | type | |\n|---|---|---|\n")
 	for _, f := range fieldsOf(t) {
 		doc := f.doc
@@ -309,8 +223,8 @@ func typeName(t reflect.Type) string {
 	case reflect.Map:
 		return "map of " + typeName(t.Elem())
 	case reflect.Struct:
-		if t.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
-			return strings.ToLower(nameOf(t))
+		if !slices.Contains(documentsOnPage, t) {
+			return nameOf(t)
 		}
 		return fmt.Sprintf("[%s](#%s)", nameOf(t), strings.ToLower(nameOf(t)))
 	case reflect.Bool:
@@ -326,25 +240,4 @@ func typeName(t reflect.Type) string {
 
 func allOperations() []operation.Operation {
 	return New(Options{Metrics: http.NotFoundHandler()}).operations
-}
-
-type documentField struct {
-	name, doc string
-	typ       reflect.Type
-	optional  bool
-}
-
-func fieldsOf(t reflect.Type) []documentField {
-	var fields []documentField
-	for _, f := range reflect.VisibleFields(t) {
-		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if name == "" || name == "-" {
-			continue // an embedded struct; its fields are visited separately
-		}
-		fields = append(fields, documentField{
-			name: name, doc: f.Tag.Get("doc"), typ: f.Type,
-			optional: strings.Contains(options, "omitempty") || strings.Contains(options, "omitzero"),
-		})
-	}
-	return fields
 }

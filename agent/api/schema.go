@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -22,8 +23,11 @@ import (
 // This file generates the JSON Schemas in the API's OpenAPI description. The schemas of requests and responses come from their Go types
 // and the struct tags json and doc. The schemas of configuration values are copied from package spec.
 
-// schemas collects the named schemas of the OpenAPI description (components.schemas), by name.
-type schemas map[string]any
+// schemas collects the named schemas of the OpenAPI description.
+type schemas struct {
+	byName object                  // components.schemas
+	types  map[string]reflect.Type // the Go type of each schema that was made from a struct, by name
+}
 
 // These types are placeholders for bodies whose type depends on the key: any key's value, and a value that may be in an Envelope.
 type (
@@ -72,6 +76,15 @@ func (s schemas) of(v any) object {
 	return s.ofType(reflect.TypeOf(v))
 }
 
+// ofEach returns the schema of each of the documents.
+func (s schemas) ofEach(documents []any) []object {
+	var all []object
+	for _, document := range documents {
+		all = append(all, s.of(document))
+	}
+	return all
+}
+
 // ofType returns the schema of a Go type. For a struct, it adds a named schema to s and returns a reference to that schema.
 func (s schemas) ofType(t reflect.Type) object {
 	switch t {
@@ -110,35 +123,59 @@ func (s schemas) ofType(t reflect.Type) object {
 	}
 }
 
-// reference returns a $ref to the schema of the struct type t, and adds that schema to s if it is missing. A field is required unless
-// its json tag has omitempty or omitzero.
+// reference returns a $ref to the schema of the struct type t, and adds that schema to s if it is missing. It panics if another
+// type has the same name.
 func (s schemas) reference(t reflect.Type) object {
-	ref := object{"$ref": components + nameOf(t)}
-	if s[nameOf(t)] != nil {
+	name := nameOf(t)
+	ref := object{"$ref": components + name}
+	if s.types[name] == t {
 		return ref
+	}
+	if s.byName[name] != nil {
+		panic(fmt.Sprintf("%s and another document are both called %s: give one another name in nameOf", t, name))
 	}
 	properties, required := object{}, []string{}
 	schema := object{"type": "object", "properties": properties, "additionalProperties": false}
-	s[nameOf(t)] = schema
-	for _, f := range reflect.VisibleFields(t) {
-		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if name == "" || name == "-" {
-			continue
-		}
-		property := s.ofType(f.Type)
-		if name == "value" && (t == reflect.TypeFor[Envelope]() || t == reflect.TypeFor[PutOp]()) {
+	s.byName[name] = schema
+	s.types[name] = t
+	for _, f := range fieldsOf(t) {
+		property := s.ofType(f.typ)
+		if f.name == "value" && (t == reflect.TypeFor[Envelope]() || t == reflect.TypeFor[PutOp]()) {
 			property = s.of(anyValue{})
 		}
-		if doc := f.Tag.Get("doc"); doc != "" {
-			property["description"] = doc
+		if f.doc != "" {
+			property["description"] = f.doc
 		}
-		properties[name] = property
-		if !strings.Contains(options, "omitempty") && !strings.Contains(options, "omitzero") {
-			required = append(required, name)
+		properties[f.name] = property
+		if !f.optional {
+			required = append(required, f.name)
 		}
 	}
 	schema["required"] = required
 	return ref
+}
+
+// documentField is a field of a JSON document.
+type documentField struct {
+	name, doc string
+	typ       reflect.Type
+	optional  bool // its json tag has omitempty or omitzero
+}
+
+// fieldsOf returns the JSON fields of the struct type t, in the order of their declaration.
+func fieldsOf(t reflect.Type) []documentField {
+	var fields []documentField
+	for _, f := range reflect.VisibleFields(t) {
+		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if name == "" || name == "-" {
+			continue // an embedded struct; its fields are visited separately
+		}
+		fields = append(fields, documentField{
+			name: name, doc: f.Tag.Get("doc"), typ: f.Type,
+			optional: strings.Contains(options, "omitempty") || strings.Contains(options, "omitzero"),
+		})
+	}
+	return fields
 }
 
 const (
@@ -151,7 +188,7 @@ const (
 // spec.Instance, with routeId as a required field.
 func (s schemas) announcement() object {
 	name := nameOf(reflect.TypeFor[spec.Instance]())
-	isNew := s[name] == nil
+	isNew := s.byName[name] == nil
 	ref := s.fromSpec("Instance", func(def string) string {
 		if def == "Instance" {
 			return name
@@ -159,7 +196,7 @@ func (s schemas) announcement() object {
 		return name + def
 	})
 	if isNew {
-		properties := s[name].(object)
+		properties := s.byName[name].(object)
 		properties["required"] = slices.Concat(properties["required"].([]any), []any{"routeId"})
 	}
 	return ref
@@ -169,7 +206,7 @@ func (s schemas) announcement() object {
 // returns a $ref to the copy. rename maps the name of a definition in package spec to its name in s.
 func (s schemas) fromSpec(root string, rename func(string) string) object {
 	ref := object{"$ref": components + rename(root)}
-	if s[rename(root)] != nil {
+	if s.byName[rename(root)] != nil {
 		return ref
 	}
 	var file struct {
@@ -180,9 +217,9 @@ func (s schemas) fromSpec(root string, rename func(string) string) object {
 	}
 	for todo := []string{root}; len(todo) > 0; todo = todo[1:] {
 		def := rename(todo[0])
-		if s[def] == nil {
-			s[def] = file.Defs[todo[0]]
-			relink(s[def], rename, &todo)
+		if s.byName[def] == nil {
+			s.byName[def] = file.Defs[todo[0]]
+			relink(s.byName[def], rename, &todo)
 		}
 	}
 	return ref

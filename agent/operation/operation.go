@@ -47,6 +47,7 @@ type Response struct {
 	Text     string
 	Document any    // a value of the document's type; nil: none
 	Media    string // media type if it is not application/json
+	Events   []any  // for a stream, a value of each type that its events have
 }
 
 // Responses returns the response 200 with a document of this type, followed by the others.

@@ -2,7 +2,6 @@ package spec
 
 import (
 	"flag"
-	"os"
 	"reflect"
 	"strings"
 	"testing"
@@ -34,15 +33,6 @@ func restrictingFields(t reflect.Type, path string) (names []string) {
 
 // The schema and the reference page are up to date with the code.
 func TestReferenceIsCurrent(t *testing.T) {
-	for name, content := range map[string][]byte{"schema.json": Schema(), "keys.md": Reference()} {
-		path := "../../docs/reference/" + name
-		if *update {
-			if err := os.WriteFile(path, content, 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if now, err := os.ReadFile(path); err != nil || string(now) != string(content) {
-			t.Errorf("%s is out of date (%v); run make generate", path, err)
-		}
-	}
+	testutil.GeneratedFile(t, "../../docs/reference/schema.json", Schema(), *update)
+	testutil.GeneratedFile(t, "../../docs/reference/keys.md", Reference(), *update)
 }

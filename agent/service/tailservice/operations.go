@@ -35,7 +35,7 @@ func Operations(collector *tail.Collector) []operation.Operation {
 			"nodes are watching. Each node filters its requests, and then takes a random sample of up to 100 for each report.",
 		Params: filters(),
 		Responses: []operation.Response{
-			{Status: 200, Text: "the stream", Media: "text/event-stream"},
+			{Status: 200, Text: "the stream", Media: "text/event-stream", Events: []any{tail.Report{}}},
 			operation.BadRequest,
 			operation.Fails(409, "refused: 8 clients already watch through this node"),
 		},

@@ -1,4 +1,4 @@
-// These are the parts of the API's documents that the dashboard uses. docs/reference/api.md describes the fields.
+// These are the parts of the API's documents that the dashboard uses. docs/reference/openapi.json describes the fields.
 
 export interface Traffic {
   requestsPerSecond: number

@@ -29,3 +29,17 @@ func Generated(t testing.TB, page, name, want string, update bool) {
 		t.Errorf("%s is out of date; run make generate", page)
 	}
 }
+
+// GeneratedFile checks that the file at path has the content want. With update, it writes the file instead.
+func GeneratedFile(t testing.TB, path string, want []byte, update bool) {
+	t.Helper()
+	if update {
+		if err := os.WriteFile(path, want, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		return
+	}
+	if got, err := os.ReadFile(path); err != nil || string(got) != string(want) {
+		t.Errorf("%s is out of date (%v); run make generate", path, err)
+	}
+}
