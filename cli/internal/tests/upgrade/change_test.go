@@ -34,7 +34,7 @@ func TestAcceptedChangesAreInTheChangelog(t *testing.T) {
 	}
 	const heading = "## Unreleased"
 	_, section, _ := strings.Cut(string(page), heading)
-	section, _, _ = strings.Cut(section, "\n#")
+	section, _, _ = strings.Cut(section, "\n## ")
 	for _, c := range acceptedChanges {
 		rows := 0
 		for line := range strings.Lines(section) {
