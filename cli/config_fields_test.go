@@ -8,7 +8,23 @@ import (
 
 	"grapevine/cli/internal/command"
 	"grapevine/gateway/spec"
+	"grapevine/gateway/spec/fieldguide"
+	"grapevine/internal/testing/testutil"
 )
+
+// The manual doesn't list the other names of a task, so only this search leads from them to the task.
+func TestFieldsFindsTasksByOtherNames(t *testing.T) {
+	testutil.Extended(t)
+	for _, task := range fieldguide.Tasks {
+		for word := range strings.FieldsSeq(task.Words) {
+			r := call("", "config", "fields", word)
+			namesKind := strings.HasPrefix(r.stdout, "KIND") // such as instance, whose fields are shown instead
+			if !namesKind && !strings.Contains(r.stdout, task.Title) {
+				t.Errorf("%s: got %+v, want the task %q", word, r, task.Title)
+			}
+		}
+	}
+}
 
 func TestFields(t *testing.T) {
 	for query, want := range map[string]string{
@@ -40,7 +56,7 @@ func TestFields(t *testing.T) {
 		"set a route": "forward a path", "add route": "forward a path", "new route": "forward a path", "register a service": "announce a service", "join a node": "join a node",
 		"add a node": "join a node", "maintenance mode": "put a service into maintenance", "roll back": "roll back", "drain a server": "drain a backend",
 		"upstream timeout": "set the timeout for a response", "backend timeout": "set the timeout for a response", "enable gzip": "compress",
-		"reboot a node": "take a host out", "reboot": "take a host out", "cordon": "take a host out",
+		"reboot a node": "take a host out", "reboot": "take a host out", "cordon": "take a host out", "proxy_pass": "forward a path",
 	} {
 		if r := call("", words("config fields "+query)...); !strings.HasPrefix(r.stdout, "Example to "+want) {
 			t.Errorf("%s: got %+v, want %q first", query, r, want)

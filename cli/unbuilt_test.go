@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -23,68 +21,15 @@ import (
 	"grapevine/internal/testing/testutil"
 )
 
-//go:generate go test -run ^TestUnbuiltPageIsCurrent$ -update
-
-const unbuiltPage = "../docs/reference/not-yet.md"
-
-// unbuiltKeys lists in Markdown the keys that this version refuses.
-var unbuiltKeys = []string{"`gateway/acme` and the keys below it", "`gateway/config/limits`"}
-
 // isUnbuilt reports whether an error says that this version lacks a feature, rather than that the input is wrong.
 func isUnbuilt(text string) bool { return strings.Contains(text, "this version") }
 
-// The page lists the features that the program rejects. The test tries them to find out.
-func TestUnbuiltPageIsCurrent(t *testing.T) {
-	var b strings.Builder
-	b.WriteString("# Not in this version\n\nMade by `make generate` from what the program refuses by name. Nothing of it is ignored silently.\n")
-	list := func(title string, lines []string) {
-		if len(lines) > 0 {
-			fmt.Fprintf(&b, "\n## %s\n\n- %s\n", title, strings.Join(lines, "\n- "))
-		}
-	}
-	list("In a file or as a key", unbuiltKeys)
-	list("Listeners", unbuiltListeners(t))
-	list("Flags, and their environment variables", unbuiltFlags())
-	if *update {
-		if err := os.WriteFile(unbuiltPage, []byte(b.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if now, err := os.ReadFile(unbuiltPage); err != nil || string(now) != b.String() {
-		t.Errorf("%s is outdated (%v); run make generate", unbuiltPage, err)
-	}
-}
-
 func TestUnbuiltKeysAreReserved(t *testing.T) {
-	for _, line := range unbuiltKeys {
-		key := strings.Split(line, "`")[1]
+	for _, key := range []string{"gateway/acme", "gateway/config/limits"} {
 		if _, err := spec.Decode(key, []byte("{}"), spec.FormJSON); !strings.Contains(fmt.Sprint(err), "later version") {
 			t.Errorf("%s: %v", key, err)
 		}
 	}
-}
-
-// unbuiltListeners tries each listener of the static file, plain and with TLS. It returns those that this version lacks.
-func unbuiltListeners(t *testing.T) (lines []string) {
-	shape := reflect.TypeFor[spec.Listeners]()
-	for i := range shape.NumField() {
-		name, _, _ := strings.Cut(shape.Field(i).Tag.Get("json"), ",")
-		if name == "socket" {
-			continue
-		}
-		for _, address := range []string{"127.0.0.1:0", "https://127.0.0.1:0"} {
-			err := opened(t, agent.Config{ConfigFiles: []string{fileOf(t, "listeners: {"+name+": '"+address+"'}")}})
-			if err == nil || !isUnbuilt(err.Error()) {
-				continue
-			}
-			if address == "127.0.0.1:0" {
-				lines = append(lines, "`listeners."+name+"`")
-				break
-			}
-			lines = append(lines, "`listeners."+name+"` with `https://`, in the file and as a flag")
-		}
-	}
-	return lines
 }
 
 func fileOf(t *testing.T, text string) string {
@@ -111,32 +56,6 @@ func opened(t *testing.T, config agent.Config) error {
 		t.Error(err)
 	}
 	return nil
-}
-
-func unbuiltFlags() (flags []string) {
-	lacking, having := map[string][]string{}, map[string][]string{} // commands, by the flag's name
-	all := 0
-	leaves(tree(), "", func(c command.Command, path string) {
-		all++
-		for _, f := range c.Flags {
-			by := lacking
-			if !f.Planned {
-				by = having
-			}
-			by[f.Name] = append(by[f.Name], "`agent "+path+"`")
-		}
-	})
-	for _, name := range slices.Sorted(maps.Keys(lacking)) {
-		of := strings.Join(lacking[name], ", ")
-		if with := having[name]; len(lacking[name])+len(with) == all {
-			of = "all commands"
-			if len(with) > 0 {
-				of += " except " + strings.Join(with, " and ")
-			}
-		}
-		flags = append(flags, fmt.Sprintf("`--%s` of %s", name, of))
-	}
-	return flags
 }
 
 // samples are valid values of flags. All other flags get "1".

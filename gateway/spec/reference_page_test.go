@@ -57,6 +57,8 @@ func (r *referencePage) keys() {
 	for _, s := range sections {
 		if s.shape != nil {
 			fmt.Fprintf(&r.out, "| `%s/config/%s` | %s: [%s](#%s) |\n", root, s.name, s.about, typeName(s.shape), strings.ToLower(typeName(s.shape)))
+		} else {
+			fmt.Fprintf(&r.out, "| `%s/config/%s` | %s |\n", root, s.name, laterVersion)
 		}
 	}
 }

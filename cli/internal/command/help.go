@@ -56,6 +56,9 @@ func (h Help) overview(b *strings.Builder, root Command) {
 // groupExamples is the number of subcommands of which the help of a group shows an example.
 const groupExamples = 4
 
+// FlagsHint is the paragraph in the help of each command that points to the flags that all commands have.
+const FlagsHint = "\n\"" + ProgramName + " help flags\" lists the flags of every command.\n"
+
 func (h Help) command(b *strings.Builder, c Command, name string) {
 	if c.Description != "" {
 		fmt.Fprintf(b, "\n%s\n", c.Description)
@@ -70,7 +73,7 @@ func (h Help) command(b *strings.Builder, c Command, name string) {
 		}
 	}
 	section(b, title+":", own[first:])
-	fmt.Fprintf(b, "\n\"%s help flags\" lists the flags of every command.\n\nexamples:\n", ProgramName)
+	b.WriteString(FlagsHint + "\nexamples:\n")
 	examples := h.Examples[name]
 	for _, sub := range SubcommandNames(c) {
 		if some := h.Examples[name+" "+sub]; len(some) > 0 && len(examples) < groupExamples {

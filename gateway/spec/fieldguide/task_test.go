@@ -3,9 +3,10 @@ package fieldguide
 import (
 	"flag"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
+
+	"grapevine/internal/testing/testutil"
 )
 
 //go:generate go test -run ^TestPageIsCurrent$ -update
@@ -13,25 +14,19 @@ import (
 var update = flag.Bool("update", false, "rewrite the page of tasks")
 
 const pageHead = "# Everyday tasks\n\n" +
-	"Generated from the code by `make generate`. `agent config fields WORD` searches these tasks and all [fields](keys.md).\n\n" +
+	"Generated from the code by `make generate`. `agent config fields WORD` searches these tasks and all [fields](keys.md).\n" +
+	"It also knows the names that other products use, such as `proxy_pass`.\n\n" +
 	"The examples change the route `shop` of the first task. Its cluster is `gateway/clusters/shop` if it has `backends`,\n" +
-	"and otherwise the one in its field `cluster`.\n\n| to | run | other names |\n|---|---|---|\n"
+	"and otherwise the one in its field `cluster`.\n\n| to | run |\n|---|---|\n"
 
 func TestPageIsCurrent(t *testing.T) {
 	const path = "../../../docs/reference/tasks.md"
 	page := []byte(pageHead)
 	for _, task := range Tasks {
 		run := strings.TrimSuffix("`"+strings.Join(task.Commands(), "`<br>`")+"`<br>"+task.Note, "<br>")
-		page = fmt.Appendf(page, "| %s | %s | %s |\n", task.Title, strings.ReplaceAll(run, "|", `\|`), strings.ReplaceAll(task.Words, " ", ", "))
+		page = fmt.Appendf(page, "| %s | %s |\n", task.Title, strings.ReplaceAll(run, "|", `\|`))
 	}
-	if *update {
-		if err := os.WriteFile(path, page, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if now, err := os.ReadFile(path); err != nil || string(now) != string(page) {
-		t.Errorf("%s is out of date (%v); run make generate", path, err)
-	}
+	testutil.GeneratedFile(t, path, page, *update)
 }
 
 func TestEachWordLeadsToItsTask(t *testing.T) {
