@@ -92,6 +92,7 @@ func compareWithNginx(t *testing.T, seed uint64, kind backendKind, tally *nginxT
 			tally.noticed++
 		case exemptCapitals.If(isRefusedLikeLowerCase(t, ours[port], request, c.got)):
 		case exemptStricter.If(!opens && isNoticedAsStricter(g, result, request, []string{"", "http-8081"}[port])):
+			// The import has warned that this request gets the checks of a protected route.
 		default:
 			t.Fatalf("port %d, lines %v: %s\nnginx    %v\nimported %v\n%s\n%s", port, passed, request, c.want, c.got, numbered(site), converted)
 		}

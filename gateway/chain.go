@@ -31,7 +31,7 @@ func (c *compiler) newChain(r *route) *chain {
 	return p
 }
 
-// refusal returns the chain of a route that rejects all requests. The steps in first do the rejecting. last is a result of
+// refusal returns the chain of a route that rejects all requests. The first steps do the rejecting. The last ones are a result of
 // compiler.lastSteps.
 func refusal(last exchange.Steps, first ...exchange.Step) *chain {
 	steps := exchange.JoinSteps(first, last) // without the zero Steps of first

@@ -52,8 +52,8 @@ func firstLine(err error) string {
 	return line
 }
 
-// installView builds a table from the static files and view, and makes it live. stored is the store's view. view is the result of
-// Gateway.view for it. The caller must hold g.mu.
+// installView builds a table from the static files and a view, and makes it live. That view is the result of Gateway.view for
+// the stored view. The caller must hold g.mu.
 func (g *Gateway) installView(static *spec.File, rule staticFaultRule, stored, view kv.View) (err error) {
 	g.computing.Lock()
 	defer g.computing.Unlock()

@@ -22,8 +22,8 @@ func (t *Table) closedLike(scope string, allowReads bool) (ids []string) {
 }
 
 // OpenClusters returns the clusters to which the route with an id would still send requests during the maintenance with that id,
-// which has the given scope and allowReads. For example, the route shop was switched from the service shop to shop-green. The clusters in
-// closed count as under maintenance too.
+// which has the given scope and allowReads. For example, the route shop was switched from the service shop to shop-green. The clusters
+// that are passed as closed count as under maintenance too.
 func (t *Table) OpenClusters(id, scope string, allowReads bool, closed ...string) []string {
 	closed = slices.Concat(closed, t.closedLike(scope, allowReads), []string{id})
 	if slices.Contains(closed, "") || t.plan.IsMaintainedAsRoute(id) {

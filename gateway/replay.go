@@ -149,7 +149,7 @@ func (t *Table) possibleClusters(r *route, req *exchange.Request, tenant string)
 	shared := r.split.appendShared(nil, t.tenants.ClustersOf(tenant))
 	for i := range r.split.parts {
 		switch p, weight := &r.split.parts[i], r.planned.Spec.Split[i].Weight; {
-		case p.cluster == nil || slices.Contains(shared, i):
+		case p.cluster == nil || slices.Contains(shared, i): // a part without a cluster gets no requests, and a shared one none of this tenant's
 		case p.matches(req):
 			return []*plan.Cluster{p.cluster.in(t).Planned}, nil
 		case weight > 0:

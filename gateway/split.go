@@ -64,7 +64,7 @@ func (c *compiler) newSplit(planned *plan.Route, before *split) *split {
 
 // choose returns the part for a request, or nil. It prefers, in this order: a sticky part to which the client has affinity, a part
 // whose conditions hold, a weighted part to whose cluster the request's connection is bound, and a part chosen by weight. turn is the value of
-// s.counter for this request. It leaves out the parts whose indexes are in except.
+// s.counter for this request. It leaves out the parts with the given indexes.
 func (s *split) choose(t *Table, turn uint64, x *exchange.Request, except []int) *part {
 	isOpen := func(i int) bool { return s.parts[i].cluster != nil && !slices.Contains(except, i) }
 	if s.hasConditions {
@@ -119,8 +119,8 @@ func (s *split) appendShared(shared []int, replaced map[string]string) []int {
 	return shared
 }
 
-// chooseOwn is like choose for a tenant that replaces all parts except shared. It never returns nil: the tenant stays on its own
-// clusters even if their parts have no weight, or the clusters that they replace get no requests.
+// chooseOwn is like choose for a tenant that replaces all parts except the shared ones. It never returns nil: the tenant stays on
+// its own clusters even if their parts have no weight, or the clusters that they replace get no requests.
 func (s *split) chooseOwn(t *Table, turn uint64, x *exchange.Request, shared []int) *part {
 	if p := s.choose(t, turn, x, shared); p != nil {
 		return p
@@ -128,7 +128,7 @@ func (s *split) chooseOwn(t *Table, turn uint64, x *exchange.Request, shared []i
 	var first *part
 	for i := range s.parts {
 		switch p := &s.parts[i]; {
-		case slices.Contains(shared, i):
+		case slices.Contains(shared, i): // the tenant gets no shared part
 		case len(p.headers)+len(p.cookies) == 0:
 			return p
 		case first == nil:

@@ -34,7 +34,7 @@ func (r *seedRun) changeJobs() {
 		entry, own, key := n.jobEntry(job), ownKeys(r.t, n.Simulated), jobKey(job, n)
 		var err error
 		switch choice := random.IntN(4); {
-		case choice == 0:
+		case choice == 0: // the job is left alone in this round
 		case at < 0 && choice == 1:
 			r.note("job%d is dismissed at %s", job, n)
 			r.call(n, http.MethodPost, "/v1/problems/dismiss", outageservice.Dismissal{IDs: []string{fmt.Sprint("route:job", job)}}, func(adminResponse) {})

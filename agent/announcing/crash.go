@@ -60,7 +60,7 @@ func (l *Lease) noteFailedTrial(why string) {
 // placeholderLag is how much later than its instance a placeholder may begin. A client sends both at once if the instance is ready.
 const placeholderLag = time.Second
 
-// Replaced reports whether, in view, the service has as many instances as before the crash. A placeholder is replaced by any
+// Replaced reports whether the view has as many instances of the service as before the crash. A placeholder is replaced by any
 // instance that has started since it began.
 func (c Crash) Replaced(view kv.View) bool {
 	instances := running(view, c.Route)
@@ -75,7 +75,7 @@ func (c Crash) Replaced(view kv.View) bool {
 	return false
 }
 
-// Returned reports whether, in view, an instance with the same id runs again.
+// Returned reports whether the view has a running instance with the same id again.
 func (c Crash) Returned(view kv.View) bool {
 	_, runs := running(view, c.Route)[kv.Key(prefix+c.Route+"/"+c.Instance)]
 	return runs

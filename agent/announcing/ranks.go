@@ -165,9 +165,9 @@ func statedRanks(view kv.View, key kv.Key) iter.Seq2[match, statedRank] {
 	}
 }
 
-// upTo returns, in order, the ranks of the services that come before the service own for a host and path, followed by the rank of own
-// unless that is 0. If no instance states a rank for own, it comes last. A service without instances is included only if its record
-// or an instance of own still states its rank.
+// upTo returns, in order, the ranks of the services that come before the given one for a host and path, followed by its own rank
+// unless that is 0. If no instance states a rank for the given service, it comes last. A service without instances is included only if
+// its record or an instance of the given service still states its rank.
 func (x *rivals) upTo(own spec.RouteID, at match) (ranks spec.Ranks) {
 	known, named := map[spec.RouteID]int{}, map[spec.RouteID]bool{}
 	last := 0

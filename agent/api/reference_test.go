@@ -185,15 +185,15 @@ func writeNames(b *bytes.Buffer, kind string, rows []row, include func(row) bool
 	}
 }
 
-// named returns the name of a document's type after the text in before, or "" if the document has no fixed type.
-func named(before string, document any) string {
+// named returns the name of a document's type after a prefix, or "" if the document has no fixed type.
+func named(prefix string, document any) string {
 	switch document.(type) {
 	case nil, anyValue:
 		return ""
 	case valueOrEnvelope:
 		document = Envelope{}
 	}
-	return before + typeName(reflect.TypeOf(document))
+	return prefix + typeName(reflect.TypeOf(document))
 }
 
 func writeDocument(b *bytes.Buffer, t reflect.Type) {

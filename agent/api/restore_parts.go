@@ -18,7 +18,7 @@ import (
 // This file divides a large restoration into transactions, and keeps the record with which gateways serve them as one change. See package
 // unfinished.
 
-// divide sets r.txns and r.record. what names the restoration, such as "rollback to revision 7".
+// divide sets r.txns and r.record. The argument names the restoration, such as "rollback to revision 7".
 func (r *restoration) divide(what string) error {
 	record := &unfinished.Record{
 		What: what, Command: r.commandLine(),
@@ -57,7 +57,7 @@ func (r *restoration) commandLine() string {
 	return line
 }
 
-// finishes reports whether the request, which own describes, leaves no key in the state in which an unfinished restoration has left it:
+// finishes reports whether the request leaves no key in the state in which an earlier, unfinished restoration has left it:
 // it repeats that one, or restores at least the same keys.
 func (r *restoration) finishes(earlier, own *unfinished.Record) bool {
 	kinds, _ := restore.ParseKinds(earlier.Include) // this node or another one has written them

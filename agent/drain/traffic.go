@@ -17,7 +17,7 @@ type trafficLoss struct {
 	reports  instanceservice.Reports
 }
 
-// askGateways finds the requests to this node's instances that the nodes with the ids in staying can't serve. strict is for the
+// askGateways finds the requests to this node's instances that the staying nodes, given by id, can't serve. strict is for the
 // decision on a drain: it also asks for configured backends, and doesn't count instances that answer with errors. Those bring no
 // drained host back, because it may be switched off at any moment.
 func (d *Drainer) askGateways(ctx context.Context, staying []string, strict bool) (lost trafficLoss) {

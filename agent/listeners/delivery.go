@@ -31,7 +31,7 @@ func hasStalled(s sockdiag.Socket) bool {
 	return s.Silent > minPatience || s.Paused > min(patience, maxPatience)
 }
 
-// Open counts the open connections that were accepted before a time, at one of the local addresses in at. If at is empty, all
+// Open counts the open connections that were accepted before a time, at one of the given local addresses. If none is given, all
 // addresses count. It leaves out the connections whose clients have stalled.
 func (s *Servers) Open(before time.Time, at []netip.Addr) (n int) {
 	sockets, _ := s.unacknowledged(at) // Sending returns the error
@@ -52,7 +52,7 @@ func (s *Servers) Open(before time.Time, at []netip.Addr) (n int) {
 }
 
 // Sending returns the ids of the connections that the servers have closed, but whose clients are still receiving what the kernel
-// has buffered. at is as for Open.
+// has buffered. The addresses select connections as for Open.
 func (s *Servers) Sending(at []netip.Addr) (ids map[uint64]bool, err error) {
 	sockets, err := s.unacknowledged(at)
 	ids = map[uint64]bool{}
@@ -70,7 +70,7 @@ func (s *Servers) Stalled() int {
 	return len(xslices.Without(sockets, func(s sockdiag.Socket) bool { return !hasStalled(s) }))
 }
 
-// unacknowledged returns the listeners' sockets that still have data for their clients. at is as for Open.
+// unacknowledged returns the listeners' sockets that still have data for their clients. The addresses select them as for Open.
 func (s *Servers) unacknowledged(at []netip.Addr) ([]sockdiag.Socket, error) {
 	listening := s.addresses()
 	return sockdiag.Connected(func(c sockdiag.Socket) bool {

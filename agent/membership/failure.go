@@ -44,7 +44,7 @@ func RefuseAsked(w http.ResponseWriter, r *http.Request, err error) {
 	f := Failure(err)
 	var connection *net.OpError
 	switch {
-	case f != nil:
+	case f != nil: // an error of Cluster already has its code
 	case errors.As(err, &connection) && connection.Op == "dial": // nothing was sent
 		f = operation.CodeUnreachable.Errorf("the other node can't be reached: %v", err)
 	case r.Method == http.MethodGet || r.Method == http.MethodHead:

@@ -50,7 +50,7 @@ func (h *Handler) standInAttention(c *operation.Call, nodes []NodeStats) (all []
 func standingIn(destinations []upstream.ForwardDestination, hostOf map[string]string) (hosts []string) {
 	for _, d := range destinations {
 		switch {
-		case d.Use != upstream.UseYes:
+		case d.Use != upstream.UseYes: // a destination without requests neither stands in nor makes that needless
 		case hostOf[d.Instance] == "":
 			return nil
 		default:

@@ -155,7 +155,7 @@ func (r *recorder) dueOffers(p *plan.Plan, wanted map[string][]byte, view kv.Vie
 	return due
 }
 
-// store writes the wanted records of some services, unless one of them has changed since view.
+// store writes the wanted records of some services, unless one of them has changed since the given view.
 func (r *recorder) store(ctx context.Context, ids []string, wanted map[string][]byte, view kv.View) (stored bool) {
 	t := kv.Txn{By: "node:" + r.Name, Message: "records of announced services"}
 	for _, id := range ids {

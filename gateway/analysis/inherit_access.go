@@ -52,7 +52,7 @@ func (s *sampler) tryConflict(r, guard *plan.Route) {
 	}
 }
 
-// conflictEffect returns the finding for a route whose copy with the restrictions of guard, both, is invalid.
+// conflictEffect returns the finding for a route whose copy with the restrictions of its guard is invalid. The last argument is that copy.
 func conflictEffect(r, guard, both *plan.Route) effect {
 	return keyEffect(r.Key, "some requests get 503, because "+both.Problem, guard.Key)
 }

@@ -63,8 +63,8 @@ func lostRestrictions(c Change, key string, route, next *spec.Route) (fields []s
 // plainValue matches the JSON values that shorthand takes as they are, apart from their quotes.
 var plainValue = regexp.MustCompile(`^(true|false|"[a-zA-Z][\w./:-]*")$`)
 
-// replacement returns the argument of --merge that removes a field from the stored route, and adds the restrictions that only next
-// has. Removing the field alone would leave the route open until a second write.
+// replacement returns the argument of --merge that removes a field from the stored route, and adds the restrictions that only the
+// next route has. Removing the field alone would leave the route open until a second write.
 func replacement(field string, stored, next *spec.Route) string {
 	var values map[string]json.RawMessage
 	_ = json.Unmarshal(spec.Encode(next), &values) // a route is an object

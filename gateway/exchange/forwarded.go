@@ -17,7 +17,7 @@ type Forwarded struct {
 
 const addressSize = 16
 
-// Within reports whether allowed holds for all addresses.
+// Within reports whether the function allows all addresses.
 func (f *Forwarded) Within(allowed func(netip.Addr) bool) bool {
 	if f == nil {
 		return true

@@ -101,7 +101,7 @@ func (m *misses) compare(name []byte, now headerValue) (changes int) {
 	*slot = now
 	i := slices.IndexFunc(m.suspects, func(s suspect) bool { return exchange.EqualName(name, s.name) })
 	switch {
-	case before.at != now.at:
+	case before.at != now.at: // the slot had another URL or header, so there is nothing to compare
 	case before == now && i >= 0:
 		m.suspects = slices.Delete(m.suspects, i, i+1)
 	case i >= 0:

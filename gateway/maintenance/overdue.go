@@ -24,7 +24,7 @@ func (ws *Windows) overdue(now time.Time) (overdue []*window, next time.Time) {
 	}
 	for _, w := range ws.list {
 		switch end := w.overdue(); {
-		case w.pending || !w.active(ws.now()):
+		case w.pending || !w.active(ws.now()): // a window that isn't running ends no requests
 		case now.Before(end) && !w.spec.EndStreams:
 			next = earlier(next, end)
 		default:

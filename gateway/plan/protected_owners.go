@@ -77,7 +77,8 @@ func (c *writeCheck) boundAtNewBackends(guard *Route) *Route {
 	return c.boundAt(guard, added, known)
 }
 
-// boundAt returns a route of another owner that guard may bind at one of the sorted backends, and that reaches none of except.
+// boundAt returns a route of another owner that the guard may bind at one of the sorted backends, and that reaches none of the
+// excepted backends.
 func (c *writeCheck) boundAt(guard *Route, backends, except []string) *Route {
 	isExcepted := func(backend string) bool { return slices.Contains(except, backend) }
 	for key := range c.after.RoutesTo(append(c.after.servicesAt(backends), backends...)) {
@@ -175,7 +176,7 @@ func (c writtenRoute) guardsAtBackendsOf(r *Route) (guards []*Route) {
 	return guards
 }
 
-// takesProtected reports whether guard may bind requests of other that the written route matches.
+// takesProtected reports whether the guard may bind requests of the other route that the written route matches.
 func (c writtenRoute) takesProtected(other, guard *Route) bool {
 	sent := guard.FoldedRule(false)
 	isExempt := other.StatesAccess() && !other.InheritsAccess() && other.FoldedRule(true).Depth() >= guard.FoldedRule(true).Depth()

@@ -47,7 +47,7 @@ func Published(before, after *Plan) (notices spec.Faults) {
 	return notices
 }
 
-// keepsClosed reports whether v has the private route old, now disabled, which still protects its paths at the backend of service.
+// keepsClosed reports whether v has the old private route, now disabled, which still protects its paths at the service's backend.
 func (p *Plan) keepsClosed(v *Result, old, service *Route) bool {
 	if !v.ProtectsWhileDisabled() || v.Disabled.ForwardedPath().Literals() == 0 || !spec.SameRequests(old.Spec, v.Disabled.Spec) {
 		return false

@@ -44,15 +44,15 @@ func (e ending) isNewer(r *serviceRecord) bool {
 // hasInstances reports whether the service has any announcement.
 func (f *Service) hasInstances() bool { return len(f.Members)+len(f.placeholders) > 0 }
 
-// noteAnnouncement remembers the service of now if that instance is new or has changed. before may be nil. An instance that this
-// node has only read from its disk, or whose node it can't reach, may have ended long ago.
+// noteAnnouncement remembers the service of an instance that is new or has changed. Its previous value may be nil. An instance that
+// this node has only read from its disk, or whose node it can't reach, may have ended long ago.
 func (p *planner) noteAnnouncement(before, now *Instance) {
 	if now != nil && p.before != nil && !now.Ownership.Orphaned && (before == nil || before.sum != now.sum) {
 		p.renewed[IDOf(ServiceKey(now.Key))] = true
 	}
 }
 
-// weighRecord returns the state of f, given the state seen that follows from this node's history. It sets f.ending, and the
+// weighRecord returns the state of f, given the state that follows from this node's history. It sets f.ending, and the
 // definition if that comes from the record. before is the service in the previous plan.
 func (p *planner) weighRecord(f, before *Service, seen ServiceState) ServiceState {
 	e, stored := &f.ending, f.stored

@@ -24,7 +24,7 @@ type absence struct {
 	asked int64 // as life.asked; released if its requests are not kept from other routes
 }
 
-// surplus returns the ids of the services beyond maxAbsent: those that clients have not asked for the longest. It reorders all.
+// surplus returns the ids of the services beyond maxAbsent: those that clients have not asked for the longest. It reorders its argument.
 func surplus(all []absence) []string {
 	if len(all) <= maxAbsent {
 		return nil

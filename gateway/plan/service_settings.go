@@ -82,7 +82,7 @@ func (p *planner) fileRestrictions(key string) *Route {
 func (p *planner) keepFileRestrictions(key string, v *Result) {
 	file, s := p.fileRestrictions(key), v.Settings
 	switch {
-	case file == nil || s.Invalid:
+	case file == nil || s.Invalid: // the file restricts nothing, or the stored settings admit nobody anyway
 	case file.Invalid:
 		s.Invalid, v.Faults = true, append(v.Faults, file.rare.faults...)
 	default:

@@ -32,10 +32,10 @@ func (c *writeCheck) settingsProblem(k writtenKey) string {
 	now, _ := k.now.(*spec.Route)
 	old, _ := k.old.(*spec.Route)
 	switch reach := reachOf(c.grant); {
-	case !now.IsSettings():
+	case !now.IsSettings(): // routeProblem checks complete routes
 	case now.Order != 0 && (!old.IsSettings() || old.Order != now.Order):
 		return "sets order, which would apply to any host and path that the service announces" + askAdministrator
-	case !c.IsTeam():
+	case !c.IsTeam(): // only a team's token is limited to hosts and paths
 	case now.Within == nil || !bytes.Equal(spec.Encode(now.Within), spec.Encode(reach)):
 		return "needs the token's hosts and paths in within; write it with agent config set --merge"
 	case !c.after.serviceOf(IDOf(k.key)).isWithin(reach):

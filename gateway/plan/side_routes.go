@@ -22,7 +22,7 @@ type Side struct {
 	better  *routing.Trie // the rules of the definitions that would win against it
 }
 
-// addSides finds the definitions that need a side route, after the instance winner was elected. losers are the other usable members.
+// addSides finds the definitions that need a side route, after the winner was elected. The losers are the other usable members.
 func (f *Service) addSides(losers []*Member, winner *Instance) {
 	var candidates []*Instance
 	for _, m := range losers {
@@ -52,7 +52,7 @@ func ruleOnAnyListener(i *Instance, order int) *routing.Rule {
 	return rule
 }
 
-// addSide makes those of losers that have the definition of s its destinations. They are standbys in the service's cluster.
+// addSide makes those losers that have the definition of s its destinations. They are standbys in the service's cluster.
 func (f *Service) addSide(s *Side, losers []*Member, winner *Instance) {
 	d := &definition{route: s.leader.route()}
 	for _, m := range losers {

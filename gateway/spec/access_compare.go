@@ -165,7 +165,7 @@ func (c *comparison) requirement(f *field, before, after reflect.Value, path str
 		}
 	case !isSet(before):
 		c.weaker = c.weaker || f.name == "audience" && f.isWildcard(after) // an absent tenant admits all already
-	case f.isWildcard(before):
+	case f.isWildcard(before): // it admitted all, so no new value is weaker
 	case f.typ == reflect.TypeFor[[]Step]():
 		c.steps(before.Interface().([]Step), after.Interface().([]Step), path)
 	case before.Kind() == reflect.Slice || before.Kind() == reflect.Map:

@@ -53,7 +53,7 @@ func (u *unlisted) dropIdle() {
 // InFlight counts the requests and streams at the current and former destinations of a cluster, or with "" of all clusters.
 func (r *Registry) InFlight(id string) int64 { return r.countInFlight(id, (*balance.Load).Now) }
 
-// countInFlight adds up count for the loads of the destinations that InFlight covers.
+// countInFlight adds up the results of a function for the loads of the destinations that InFlight covers.
 func (r *Registry) countInFlight(id string, count func(*balance.Load) int64) (n int64) {
 	busy := map[*balance.Load]int64{} // successive versions of a destination share a load
 	r.eachBusy(id, func(d *Destination, _ int64) { busy[d.load] = count(d.load) })

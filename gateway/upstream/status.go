@@ -85,7 +85,7 @@ func (c *Cluster) Live() (n int) {
 		isIdleStandby := standby != nil && standby.Side == nil && c.CanUse(nil)
 		isHealthy := d.status.Value() != plan.StatusUnhealthy && d.health.State().Usable() && !d.health.Refuses()
 		switch {
-		case isIdleStandby || !isHealthy || d.weight <= 0 || d.pool.unreachable != nil:
+		case isIdleStandby || !isHealthy || d.weight <= 0 || d.pool.unreachable != nil: // it can't take requests, not even as a last resort
 		case d.status.Value() != plan.StatusDraining:
 			n++
 		case d.instance != nil && d.instance.IsLastResort():

@@ -91,7 +91,8 @@ func (c *Crashes) isInMaintenance(route string) bool {
 func (c *Crashes) recent() (certain []crash) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.closeGaps() // also while nobody asks for alarms, or a later clean stop would look like the same gap
+	// Gaps are closed even while nobody asks for alarms. Otherwise a later clean stop would look like the same gap.
+	c.closeGaps()
 	c.list = slices.DeleteFunc(c.list, func(one crash) bool {
 		return time.Since(one.at) > window || (!one.certain && one.Survived(c.node.Store.View()))
 	})

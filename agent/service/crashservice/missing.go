@@ -87,6 +87,7 @@ func (c *Crashes) missingAlarms() (alarms finding.Alarms) {
 		case g.Last.Starting && g.Count >= manyFailedStarts:
 			texts[route] = fmt.Sprintf("the last %d starts of service %s have failed", g.Count, route)
 		case g.Last.Starting, texts[route] != "", mayReconnect, !g.filledSince.IsZero():
+			// No alarm for a single failed start, a service that has one already, an instance that may reconnect, or a filled gap.
 		default:
 			const text = "instance %s/%s has crashed (%s), and the service has fewer than the %d instances that it had before"
 			texts[route] = fmt.Sprintf(text, route, g.Last.Instance, reasonOf(g.Last), g.Last.Instances)

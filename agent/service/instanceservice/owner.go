@@ -19,10 +19,10 @@ import (
 
 // Only the owner can change an announced instance, so other nodes forward such requests to the owner.
 
-// atOwner executes a request about the instance in the request's path on the instance's owner. If this node is the owner, it calls here
-// with the instance's key; otherwise it forwards the request. If several nodes announce the instance, each of them gets the request.
-// body describes the request's body, and is nil if the operation has none.
-func (h *Handler) atOwner(c *operation.Call, body *operation.Body, here func(*operation.Call, kv.Key) error) error {
+// atOwner executes a request about the instance in the request's path on the instance's owner. If this node is the owner, it calls
+// serveLocally with the instance's key; otherwise it forwards the request. If several nodes announce the instance, each of them gets
+// the request. body describes the request's body, and is nil if the operation has none.
+func (h *Handler) atOwner(c *operation.Call, body *operation.Body, serveLocally func(*operation.Call, kv.Key) error) error {
 	if err := c.CoversCluster(c.Named[0]); err != nil {
 		return err
 	}
@@ -38,24 +38,24 @@ func (h *Handler) atOwner(c *operation.Call, body *operation.Body, here func(*op
 	if !there || entry.Own == nil {
 		return operation.CodeNotFound.Errorf("instance %s/%s: is not announced; GET /v1/instances lists all instances", c.Named[0], c.Named[1]).About(text)
 	}
-	execute := func(c *operation.Call, owner kv.OwnerID) error {
-		return h.atNode(c, body, string(owner), func() error { return here(c, key) })
+	executeAt := func(c *operation.Call, owner kv.OwnerID) error {
+		return h.atNode(c, body, string(owner), func() error { return serveLocally(c, key) })
 	}
 	if c.Listener != operation.Peers {
-		return h.atAllCopies(c, key, entry.Own.Owner, execute)
+		return h.atAllCopies(c, key, entry.Own.Owner, executeAt)
 	}
 	if own, found := duplicates.At(h.Store, key, kv.OwnerID(h.NodeID())); found {
 		entry = own
 	}
-	return execute(c, entry.Own.Owner)
+	return executeAt(c, entry.Own.Owner)
 }
 
-// atNode executes a request about an instance on the node whose id is owner: it calls here if that is this node, and otherwise forwards
-// the request. A request that was already forwarded is not forwarded again.
-func (h *Handler) atNode(c *operation.Call, body *operation.Body, owner string, here func() error) error {
+// atNode executes a request about an instance on the node whose id is owner: it calls serveLocally if that is this node, and
+// otherwise forwards the request. A request that was already forwarded is not forwarded again.
+func (h *Handler) atNode(c *operation.Call, body *operation.Body, owner string, serveLocally func() error) error {
 	switch {
 	case owner == h.NodeID() && h.Leases != nil:
-		return here()
+		return serveLocally()
 	case c.Listener == operation.Peers:
 		return operation.CodeLoop.Errorf("instance %s/%s: another node forwarded the request to node %q, which does not have the instance", c.Named[0], c.Named[1], c.Node.Name())
 	}
@@ -69,8 +69,8 @@ func (h *Handler) atNode(c *operation.Call, body *operation.Body, owner string, 
 // copyTimeout limits the wait for a node with a hidden copy. A drain continues after it.
 const copyTimeout = 5 * time.Second
 
-// atAllCopies executes a request on each node that announces the instance. The client receives the response of shown, whose
-// copy gateways use. Other failures are only logged, because the second announcer is there for when a node is down.
+// atAllCopies executes a request on each node that announces the instance. The client receives the response of the given owner,
+// whose copy gateways use. Other failures are only logged, because the second announcer is there for when a node is down.
 func (h *Handler) atAllCopies(c *operation.Call, key kv.Key, shown kv.OwnerID, execute func(*operation.Call, kv.OwnerID) error) error {
 	all := h.Store.Copies(key)
 	if len(all) == 0 {

@@ -159,7 +159,8 @@ func whyNoRequests(own []sighting) string {
 	return own[at].Out
 }
 
-// siblingsOf returns the sightings of the instances that get the same requests as own, and reports whether one of them works.
+// siblingsOf returns the sightings of the instances that get the same requests as the one on trial, and reports whether one of them
+// works.
 func (t *StartTrial) siblingsOf(own sighting, seen []sighting) (siblings []sighting, works bool) {
 	for _, s := range seen {
 		if s.ID != t.Instance && (own.service.DefaultVersion == "" || s.Version == own.Version) {
@@ -171,8 +172,8 @@ func (t *StartTrial) siblingsOf(own sighting, seen []sighting) (siblings []sight
 	return siblings, works
 }
 
-// lacksDefaultVersion reports whether the service has a default version that no instance has, while own serves no client that
-// names its version.
+// lacksDefaultVersion reports whether the service has a default version that no instance has, while the instance on trial serves no
+// client that names its version.
 func (t *StartTrial) lacksDefaultVersion(own sighting, seen []sighting) bool {
 	wanted := own.service.DefaultVersion
 	hasDefault := slices.ContainsFunc(seen, func(s sighting) bool { return s.Version == wanted && s.Out == "" })
@@ -180,7 +181,7 @@ func (t *StartTrial) lacksDefaultVersion(own sighting, seen []sighting) bool {
 	return wanted != "" && !hasDefault && !hasClients
 }
 
-// judgeRequests returns the verdict for the requests so far. down is why no gateway can use the instance, or "".
+// judgeRequests returns the verdict for the requests so far. The first argument says why no gateway can use the instance, or is "".
 func (t *StartTrial) judgeRequests(down string, hasSibling bool, elapsed time.Duration) Verdict {
 	end := t.Length + overtime
 	if t.tally.failedOnlyBefore(t.Length) { // it has had no second chance yet

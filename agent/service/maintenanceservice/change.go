@@ -81,8 +81,8 @@ func (h *Handler) putLocal(c *operation.Call, cluster string, change func(presen
 // errWindowChanged means that nothing was written, because the maintenance's key no longer met the conditions of the write.
 var errWindowChanged = errors.New("the maintenance was changed by another write")
 
-// putMaintenance writes the keys of maintenances for all nodes, and responds with changes, which it completes. With at, create=1 or
-// merge=1 it reads the keys first, and returns errWindowChanged without responding if another write changes one in between.
+// putMaintenance writes the keys of maintenances for all nodes, and responds with the changes, which it completes. With the parameter at,
+// create=1 or merge=1, it reads the keys first, and returns errWindowChanged without responding if another write changes one in between.
 func (h *Handler) putMaintenance(c *operation.Call, changes []MaintenanceChange, body []byte) (err error) {
 	reads := readsWindow(c) || plans(c)
 	if reads {
@@ -136,7 +136,7 @@ func (h *Handler) presentWindow(c *operation.Call, key kv.Key) (entry kv.Entry, 
 		return stored, []kv.Compare{kv.IfModRev(key, stored.ModRev)}, nil
 	}
 	switch inFile := h.Gateway.Table().Static().SharedValue(string(key)); {
-	case inFile == nil:
+	case inFile == nil: // no file has the key either, so the entry stays empty
 	case c.Query.On("create"): // nothing is copied to the store, so the value may use variables
 		m := ReadWindow(string(key), spec.Encode(inFile))
 		entry = kv.Entry{By: "a configuration file", Value: spec.Encode(&spec.Maintenance{Enabled: m.Enabled, Until: m.Until})}
@@ -245,7 +245,7 @@ func (h *Handler) changeMaintenance(c *operation.Call, changes []MaintenanceChan
 }
 
 // noMaintenance returns the error for ending a maintenance that doesn't exist. The error also names maintenances that still reject
-// requests: those in others, which are notices from this node, and those that other nodes report.
+// requests: those in the given notices from this node, and those that other nodes report.
 func (h *Handler) noMaintenance(c *operation.Call, missing MaintenanceChange, others []spec.Fault) error {
 	cluster, text := missing.Cluster, "the whole gateway"
 	if cluster != "" {

@@ -42,8 +42,8 @@ func (s *Service) CheckUse(w Window) []spec.Fault {
 	return []spec.Fault{{Key: plan.MaintenanceKey + "/" + w.Cluster, Problem: text}}
 }
 
-// CheckSplits returns a notice for each route that splits its requests between the window's cluster and clusters that are not under
-// maintenance, or among named. The caller must hide the notices about keys that its API client doesn't own.
+// CheckSplits returns a notice for each route that splits its requests between the window's cluster and clusters that are neither under
+// maintenance nor named in the call. The caller must hide the notices about keys that its API client doesn't own.
 func (s *Service) CheckSplits(w Window, allowReads bool, named ...string) (notices []spec.Fault) {
 	table := s.node.Gateway.Table()
 	p := table.Plan()

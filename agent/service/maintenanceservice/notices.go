@@ -82,7 +82,7 @@ func (h *Handler) runningMaintenance(c *operation.Call, change MaintenanceChange
 		switch {
 		case m.State == maintenance.Planned && isChanged && change.On:
 			notices = append(notices, spec.Fault{Key: key, Problem: describe("this replaces the planned maintenance of %s (reason %q), which was to last until %s", m) + remedy})
-		case m.State != maintenance.On:
+		case m.State != maintenance.On: // a maintenance that isn't running needs no other notice
 		case change.On && isChanged && m.Scope == maintenance.ScopeAll:
 			notices = append(notices, spec.Fault{Key: key, Problem: Replaced(m)})
 			for _, removed := range h.RemovedFields(kv.Key(key), change.Value) {

@@ -43,7 +43,7 @@ func chooseWindow(done *MaintenanceChange, view kv.View, now time.Time) []kv.Com
 	return nil
 }
 
-// checkPlan returns a conflict if a request with at may not replace present, the entry of the planned maintenance's key.
+// checkPlan returns a conflict if a request with the parameter at may not replace the present entry of the planned maintenance's key.
 func checkPlan(c *operation.Call, present kv.Entry) error {
 	key := string(present.Key)
 	m := ReadWindow(key, present.Value)

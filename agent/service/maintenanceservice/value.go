@@ -107,7 +107,7 @@ func (h *Handler) decodeMaintenance(c *operation.Call, key string, body, present
 // replaces a running maintenance as a whole.
 func readsWindow(c *operation.Call) bool { return c.Query.On("merge") || c.Query.On("create") }
 
-// checkCreate returns a conflict if the request has create=1 and present, the current value, is a running maintenance.
+// checkCreate returns a conflict if the request has create=1 and the present value is a running maintenance.
 // author is who began that maintenance.
 func (h *Handler) checkCreate(c *operation.Call, key kv.Key, present []byte, author string) error {
 	if !c.Query.On("create") || !isRunning(key, present, c.Node.Now()) {

@@ -13,7 +13,7 @@ import (
 // This file finds one kind of gap: the route with the id of a maintenance sends requests to another cluster. For example, after a
 // switch from the service shop to shop-green, the maintenance of shop closes only the stopped service.
 
-// dryRunOf returns a dry run of begin, the request that begins a maintenance, with only the fields that decide on its gaps.
+// dryRunOf returns a dry run of the request that begins a maintenance, with only the fields that decide on its gaps.
 func dryRunOf(s *command.Session, begin command.Request) command.Request {
 	fields := `"enabled":true`
 	if s.Bool("merge") {

@@ -202,7 +202,7 @@ func (c *check) refuseToken(x *exchange.Exchange, err error) bool {
 		x.Cause = fmt.Errorf("claim %s: %s", claim, p.Detail)
 	}
 	switch {
-	case x.DryRun != nil:
+	case x.DryRun != nil: // an explained request is not reported
 	case errors.Is(err, errNoAudience):
 		c.issuer.reportNoAudience(c.route)
 	case claim == "aud":

@@ -209,7 +209,7 @@ func (e *exposure) findGuardsOfOtherHosts(x *Protections) {
 		g.anyHost.VisitNear(own, func(rule *routing.Rule) (stop bool) {
 			p := rule.Value.(*protection)
 			switch {
-			case !e.countsAtBackend(rule):
+			case !e.countsAtBackend(rule): // the route's own protection, or one to which it is an exception
 			case p.forwarded > e.forwarded && e.route.Spec.Rewrite == nil:
 				binds = true
 			default:

@@ -59,8 +59,8 @@ func (t *Table) obey(q *routing.Request, r *Result, e *exposure, rivals []rival)
 	isRepeated := false // the same path on another listener, or for other clients, is deliberate
 	for _, p := range rivals {
 		switch {
-		case e.isExemptFrom(p.protection, p.narrower):
-		case p.absent && (e.private || (isRepeated && !p.off)):
+		case e.isExemptFrom(p.protection, p.narrower): // the route is an exception to this rival
+		case p.absent && (e.private || (isRepeated && !p.off)): // an absent rival closes no private route, nor a deliberately repeated path
 		case p.absent && !p.off && (p.narrower == 0 || t.hasTwin(q, e, p.protection)):
 			isRepeated = true
 		case p.absent:
@@ -166,6 +166,7 @@ func (e *exposure) guardOfOtherHost(q *routing.Request, forwarded []byte, depth 
 			isRepeated := p.forwarded == depth && (len(p.route.Spec.Clients) > 0 || e.hosts == AllHosts)
 			switch {
 			case e.isExemptFrom(p, p.forwarded-depth), public != nil && public.forwarded >= p.forwarded:
+				// The serving route or the public one is an exception to this guard.
 			case p.forwarded > depth:
 				return p
 			case around != nil && !isRepeated:

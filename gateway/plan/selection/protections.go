@@ -134,8 +134,8 @@ func (x *Protections) groupsAt(backends []string) (ids []string) {
 	return xslices.Distinct(ids)
 }
 
-// Next returns the index of p, given the index of before. Both x and before may be nil. Its time depends only on the changes, and
-// it returns x if they don't affect it.
+// Next returns the index of p, given the index x of the previous plan. Both x and that plan may be nil. Its time depends only on the
+// changes, and it returns x if they don't affect it.
 func (x *Protections) Next(before, p *plan.Plan) *Protections {
 	e := protectionsEdit{base: cmp.Or(x, new(Protections)), plan: p}
 	for c := range p.Since(before) {

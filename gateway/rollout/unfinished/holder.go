@@ -30,7 +30,7 @@ type Holder struct {
 // Holds reports whether a view is a result of Holder.View that has old values.
 func Holds(view kv.View) bool { return view.Overlay().Has(Key) }
 
-// View returns the configuration to serve for a stored view. That is stored itself if it has no record, or if the old values are
+// View returns the configuration to serve for a stored view. That is the view itself if it has no record, or if the old values are
 // unknown.
 func (h *Holder) View(stored kv.View) kv.View {
 	record, exists := stored.Get(Key)
@@ -63,7 +63,7 @@ func (h *Holder) begin(start kv.Rev) {
 	h.old = map[kv.Key]kv.Effect{Key: {Entry: kv.Entry{Key: Key}, Deleted: true}}
 }
 
-// follow updates h.old with the writes between h.seen and stored. It returns false if they are unknown.
+// follow updates h.old with the writes between h.seen and the given view. It returns false if they are unknown.
 func (h *Holder) follow(stored kv.View) bool {
 	commits, known := h.commitsUpTo(stored)
 	others := map[kv.Key]kv.Effect{} // the writes that are not the restore's
@@ -73,11 +73,11 @@ func (h *Holder) follow(stored kv.View) bool {
 			key := effect.Entry.Key
 			_, isHeld := h.old[key]
 			switch other, written := others[key]; {
-			case key == Key || !isConfiguration(key):
+			case key == Key || !isConfiguration(key): // only the configuration is held back, without the record itself
 			case !ofRestore:
 				delete(h.old, key)
 				others[key] = effect
-			case isHeld:
+			case isHeld: // an earlier revision of the restore has saved the old value
 			case written:
 				other.Entry.ModRev = kv.Rev{} // a commit's effects don't have it
 				h.old[key] = other
@@ -89,7 +89,7 @@ func (h *Holder) follow(stored kv.View) bool {
 	return known
 }
 
-// commitsUpTo returns the commits between h.seen and stored. Without a history, they are combined into one.
+// commitsUpTo returns the commits between h.seen and the given view. Without a history, they are combined into one.
 func (h *Holder) commitsUpTo(stored kv.View) (commits []kv.Commit, known bool) {
 	if h.seen.Head() == (kv.Head{}) {
 		return nil, false

@@ -34,7 +34,7 @@ func (s *timedShop) record() int {
 	return len(wanted)
 }
 
-// crashPreviews announces services with the numbers from first to before end, and withdraws them.
+// crashPreviews announces services with the numbers in [first, end), and withdraws them.
 func (s *timedShop) crashPreviews(first, end int) {
 	announce := func(key kv.Key) error { return s.Own.Put(key, fmt.Appendf(nil, `{"path":"/%s","tunnel":true}`, key)) }
 	withdraw := func(key kv.Key) error { return s.Own.Withdraw(key) }

@@ -145,7 +145,7 @@ export function finish(message: string, { applied, unreachable = applied?.unreac
   if (!applied?.missing && !unreachable && notices.length === 0) resultTimer = setTimeout(() => showResult(undefined), successMs)
 }
 
-/** Writes to the store, waits for all nodes, and shows the receipt after the sentence effect. */
+/** Writes to the store, waits for all nodes, and shows the receipt after a sentence that describes the effect. */
 export async function write(method: string, path: string[], options: CallOptions = {}, effect = ''): Promise<void> {
   const receipt = await call<Receipt>(method, path, { ...options, query: { ...options.query, wait: 'all' } })
   finish(`${effect} Revision ${revision(receipt.rev ?? '')} is live ${onNodes(receipt)}.`.trim(), receipt)
