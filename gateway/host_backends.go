@@ -41,7 +41,7 @@ func (g *Gateway) backendsInUse(node string) (backends []HostBackend) {
 	}
 	table := g.Table()
 	for _, c := range table.Clusters() {
-		if table.maintains(c.ID) {
+		if table.isClosedByMaintenance(c.ID) {
 			continue
 		}
 		for _, d := range c.Destinations {

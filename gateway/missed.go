@@ -36,7 +36,7 @@ func (c *compiler) findMissedServices() {
 		before = *c.previous.missed
 	}
 	rules, byID := before.rules.Edit(), before.byID.Edit()
-	update := func(key string, now *plan.Result) {
+	updateService := func(key string, now *plan.Result) {
 		id := plan.IDOf(key)
 		if old := byID.Get(id); old != nil {
 			rules.Remove(old.rule)
@@ -48,10 +48,10 @@ func (c *compiler) findMissedServices() {
 			byID.Set(id, s)
 		}
 	}
-	c.each(plan.InstancePrefix, update)
+	c.each(plan.InstancePrefix, updateService)
 	for _, change := range c.plan.Changes { // the settings of a missed service may have changed
 		if id, isRoute := strings.CutPrefix(change.Key, plan.RoutePrefix); isRoute && byID.Get(id) != nil {
-			update(change.Key, c.plan.Results.Get(plan.InstancePrefix+id))
+			updateService(change.Key, c.plan.Results.Get(plan.InstancePrefix+id))
 		}
 	}
 	if byID.Len() > 0 {

@@ -29,8 +29,8 @@ func failProtected(guard string) func(*exchange.Exchange) bool {
 	}
 }
 
-// withholding returns the step that removes headers from a request.
-func withholding(headers []string) *exchange.Step {
+// withholdHeadersStep returns the step that removes headers from a request.
+func withholdHeadersStep(headers []string) *exchange.Step {
 	names := identity.NewNames(headers...)
 	return &exchange.Step{Name: "headers that forwardAuth sets on other routes", Request: func(x *exchange.Exchange) bool {
 		x.Request.Fields.DelFunc(names.Has)

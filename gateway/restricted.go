@@ -156,7 +156,7 @@ func (c *compiler) newDerivedRoute(d selection.Decision) *route {
 		return guarded
 	}
 	if d.Withholds {
-		guarded.withheld = withholding(c.selection.Withheld(d.Route))
+		guarded.withheld = withholdHeadersStep(c.selection.Withheld(d.Route))
 	}
 	if guarded.planned.Invalid {
 		guarded.dropContent()

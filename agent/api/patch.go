@@ -76,7 +76,7 @@ func (a *API) patchOnce(c *operation.Call, key kv.Key, merge func(kv.Entry) (spe
 	if err != nil {
 		return false, err
 	}
-	value.JSON = confined(c, key, value.JSON)
+	value.JSON = confinedValue(c, key, value.JSON)
 	w, err := a.write(c, kv.Txn{Compare: []kv.Compare{read}, Then: []kv.Op{kv.Put(key, value.JSON)}}, &accessCheck{merged: key})
 	switch {
 	case err != nil:

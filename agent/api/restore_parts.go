@@ -18,8 +18,8 @@ import (
 // This file divides a large restoration into transactions, and keeps the record with which gateways serve them as one change. See package
 // unfinished.
 
-// divide sets r.txns and r.record. The argument names the restoration, such as "rollback to revision 7".
-func (r *restoration) divide(what string) error {
+// divideIntoTransactions sets r.txns and r.record. The argument names the restoration, such as "rollback to revision 7".
+func (r *restoration) divideIntoTransactions(what string) error {
 	record := &unfinished.Record{
 		What: what, Command: r.commandLine(),
 		Prefix: r.prefix, Include: r.c.Query["include"], Owner: strings.Join(r.c.Prefixes(), " "),

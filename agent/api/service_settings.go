@@ -13,17 +13,17 @@ import (
 
 // This file has the parts of a write that concern the settings for a service, which are routes without a path.
 
-// confined returns the value that is stored if the request writes value to key. See plan.Writer.Confine.
-func confined(c *operation.Call, key kv.Key, value []byte) []byte {
+// confinedValue returns the value that is stored if the request writes value to key. See plan.Writer.Confine.
+func confinedValue(c *operation.Call, key kv.Key, value []byte) []byte {
 	return review.WriterOf(c.Scope()).Confine(string(key), value)
 }
 
-// confinedOps returns ops with the values that confined returns.
+// confinedOps returns ops with the values that confinedValue returns.
 func confinedOps(c *operation.Call, ops []kv.Op) []kv.Op {
 	ops = slices.Clone(ops)
 	for i, op := range ops {
 		if op.Kind == kv.OpPut {
-			ops[i].Value = confined(c, op.Key, op.Value)
+			ops[i].Value = confinedValue(c, op.Key, op.Value)
 		}
 	}
 	return ops

@@ -28,9 +28,9 @@ func (r *Recorder) noteListener(caller string, listens bool, reportHash string) 
 	return true
 }
 
-// tell calls the listener if this node's report has changed. One call suffices, so that the reporter of a large cluster isn't
+// notifyListener calls the listener if this node's report has changed. One call suffices, so that the reporter of a large cluster isn't
 // called again by all nodes that still wait for their turn.
-func (r *Recorder) tell(ctx context.Context) {
+func (r *Recorder) notifyListener(ctx context.Context) {
 	l := r.listener.Load()
 	if l == nil || l.reportHash == hashOf(r.report()) {
 		return

@@ -39,11 +39,11 @@ func (s *Servers) Open(before time.Time, at []netip.Addr) (n int) {
 	for _, socket := range sockets {
 		stalled[[2]netip.AddrPort{socket.Local, socket.Peer}] = hasStalled(socket)
 	}
-	counts := func(local, remote netip.AddrPort) bool {
+	isCounted := func(local, remote netip.AddrPort) bool {
 		return isAt(at, local) && !stalled[[2]netip.AddrPort{local, remote}]
 	}
 	for _, server := range s.tcpServers() {
-		n += server.Open(before, counts)
+		n += server.Open(before, isCounted)
 	}
 	if s.main.udp != nil {
 		n += s.main.udp.Open(before)

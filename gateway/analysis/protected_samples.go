@@ -155,10 +155,10 @@ func (s *sampler) guardsAround(r *plan.Route, index *selection.Protections, host
 
 func (s *sampler) guardsAmong(searches []selection.Search) (guards []*plan.Route) {
 	for _, search := range searches {
-		counts := func(other *routing.Rule) bool {
+		isCandidate := func(other *routing.Rule) bool {
 			return search.Counts(other) && other.Outline().Overlaps(search.Rule.Outline())
 		}
-		guards = append(guards, s.near(search.Trie, search.Rule, counts)...)
+		guards = append(guards, s.near(search.Trie, search.Rule, isCandidate)...)
 	}
 	xslices.SortBy(guards, func(guard *plan.Route) string { return guard.Key })
 	return slices.Compact(guards)

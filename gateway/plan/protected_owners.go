@@ -153,8 +153,8 @@ func (c writtenRoute) protectedRival() *Route {
 		if !other.HasContent() || (guards == nil && !other.ChangesPath()) || !c.rule.Opens(rule) {
 			continue
 		}
-		binds := func(guard *Route) bool { return c.takesProtected(other, guard) }
-		isProtected := slices.ContainsFunc(guards, binds) || (other.ChangesPath() && slices.ContainsFunc(c.guardsAtBackendsOf(other), binds))
+		bindsOther := func(guard *Route) bool { return c.takesProtected(other, guard) }
+		isProtected := slices.ContainsFunc(guards, bindsOther) || (other.ChangesPath() && slices.ContainsFunc(c.guardsAtBackendsOf(other), bindsOther))
 		if isProtected && c.takes(rule, func(*Route) bool { return true }) && !c.writerAlreadyTakes(rule) {
 			return other
 		}

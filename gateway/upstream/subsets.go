@@ -44,20 +44,20 @@ func newSubsets(planned *plan.Cluster, settings *plan.Settings, before *Cluster)
 	if header != "" {
 		s.defaultVersion = planned.Policy.Versions.Default
 	}
-	s.fill(nil, before)
+	s.fillVersions(nil, before)
 	for _, standby := range s.standbys {
 		if side := standby.Side; side != nil && s.sides[side] == nil {
 			own := *s
 			own.isSide = true
-			own.fill(side, before)
+			own.fillVersions(side, before)
 			s.sides[side] = &own
 		}
 	}
 	return s
 }
 
-// fill sets s.versions from the destinations of a side route, or from the others that are no standbys if side is nil.
-func (s *subsets) fill(side *plan.Side, before *Cluster) {
+// fillVersions sets s.versions from the destinations of a side route, or from the others that are no standbys if side is nil.
+func (s *subsets) fillVersions(side *plan.Side, before *Cluster) {
 	s.versions = map[string]*serviceVersion{"": {}}
 	for _, d := range s.planned.Destinations {
 		list := d.Endpoints

@@ -44,10 +44,10 @@ func (p *Peer) hasBurst() bool {
 // pushPlanes sends the new changes of the planes, except those that wait for a batch. If there are such changes, it returns a channel
 // that says when the batch is due. due is the result of the previous call.
 func (l *link) pushPlanes(s *session, due <-chan time.Time) (<-chan time.Time, error) {
-	if l.owes((*flood).urgentEnd) || !l.peer.hasBurst() {
+	if l.owesChange((*flood).urgentEnd) || !l.peer.hasBurst() {
 		return nil, l.flushPlanes(s)
 	}
-	if due != nil || !l.owes((*flood).end) {
+	if due != nil || !l.owesChange((*flood).end) {
 		return due, nil
 	}
 	if l.isSpare.Load() {
@@ -66,8 +66,8 @@ func (l *link) flushPlanes(s *session) error {
 	return nil
 }
 
-// owes reports whether the link has yet to push a change before the given position in the flood of a plane.
-func (l *link) owes(position func(*flood) uint64) bool {
+// owesChange reports whether the link has yet to push a change before the given position in the flood of a plane.
+func (l *link) owesChange(position func(*flood) uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.ContainsFunc(l.peer.planes, func(c *planeState) bool { return l.cursors[c.ID()] < position(&c.flood) })

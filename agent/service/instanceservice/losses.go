@@ -108,22 +108,22 @@ func (r Removal) working(leaving sighting, others []sighting) (working []sightin
 
 // uncovered names requests that an instance serves, but none of the others. The name is empty if that concerns all requests.
 func uncovered(own sighting, others []sighting) (what string, lost bool) {
-	narrow := func(fits func(sighting) bool) bool {
+	narrowOthers := func(fits func(sighting) bool) bool {
 		others = xslices.Without(others, func(s sighting) bool { return !fits(s) })
 		return len(others) == 0
 	}
 	switch {
 	case len(others) == 0:
 		return "", true
-	case narrow(func(s sighting) bool {
+	case narrowOthers(func(s sighting) bool {
 		return s.Version == own.Version || own.Version == "" && own.service.DefaultVersion == ""
 	}):
 		return " with the version " + cmp.Or(own.Version, `""`), own.Version != "" // nobody can ask for the empty version
-	case narrow(func(s sighting) bool { return s.Path.Template().Shape() == own.Path.Template().Shape() }):
+	case narrowOthers(func(s sighting) bool { return s.Path.Template().Shape() == own.Path.Template().Shape() }):
 		return " with the path " + string(own.Path), true
-	case narrow(func(s sighting) bool { return hasHosts(s.Hosts, own.Hosts) }):
+	case narrowOthers(func(s sighting) bool { return hasHosts(s.Hosts, own.Hosts) }):
 		return " for " + cmp.Or(strings.Join(xslices.Strings(own.Hosts), " and "), "all hosts"), true
-	case narrow(func(s sighting) bool { return own.NeedsToken || !s.NeedsToken }):
+	case narrowOthers(func(s sighting) bool { return own.NeedsToken || !s.NeedsToken }):
 		return " for clients without a token", true
 	case slices.ContainsFunc(others, func(s sighting) bool { return s.Endpoints == nil }):
 		return "", false

@@ -18,7 +18,7 @@ import (
 
 // beginMaintenance serves a PUT, which begins, plans or changes maintenances on all nodes or, with local=1, on this node.
 func (h *Handler) beginMaintenance(c *operation.Call) error {
-	changes, err := changesOf(c, MaintenanceChange{Scope: maintenance.ScopeAll, On: true, Planned: plans(c), isAhead: plans(c)})
+	changes, err := changesOf(c, MaintenanceChange{Scope: maintenance.ScopeAll, On: true, Planned: plansMaintenance(c), isAhead: plansMaintenance(c)})
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (h *Handler) beginMaintenance(c *operation.Call) error {
 	for errors.Is(err, errWindowChanged) { // each retry follows another client's successful write, so the loop ends when those stop
 		err = h.putMaintenance(c, slices.Clone(changes), body)
 	}
-	if errors.As(err, new(*membership.NoQuorumError)) && !plans(c) {
+	if errors.As(err, new(*membership.NoQuorumError)) && !plansMaintenance(c) {
 		return fmt.Errorf("%w; without a quorum, begin a maintenance on each node with local=1 (--local)", err)
 	}
 	return err
@@ -84,7 +84,7 @@ var errWindowChanged = errors.New("the maintenance was changed by another write"
 // putMaintenance writes the keys of maintenances for all nodes, and responds with the changes, which it completes. With the parameter at,
 // create=1 or merge=1, it reads the keys first, and returns errWindowChanged without responding if another write changes one in between.
 func (h *Handler) putMaintenance(c *operation.Call, changes []MaintenanceChange, body []byte) (err error) {
-	reads := readsWindow(c) || plans(c)
+	reads := readsWindow(c) || plansMaintenance(c)
 	if reads {
 		if err := c.Node.CatchUp(c); err != nil {
 			return err
@@ -113,13 +113,13 @@ func (h *Handler) putMaintenance(c *operation.Call, changes []MaintenanceChange,
 // It returns a conflict if the request may not replace that entry.
 func (h *Handler) windowToPut(c *operation.Call, done *MaintenanceChange) (present kv.Entry, unchanged []kv.Compare, err error) {
 	var chosen []kv.Compare
-	if !plans(c) {
+	if !plansMaintenance(c) {
 		chosen = chooseWindow(done, c.Node.View(), c.Node.Now())
 	}
 	if present, unchanged, err = h.presentWindow(c, done.key()); err != nil {
 		return present, nil, err
 	}
-	if plans(c) {
+	if plansMaintenance(c) {
 		return present, unchanged, checkPlan(c, present)
 	}
 	author, _ := kv.AuthorOf(present.By)

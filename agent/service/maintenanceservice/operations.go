@@ -89,10 +89,10 @@ func Operations(h *Handler) []operation.Operation {
 			Text:      "As the node that answers sees it, with the effects on that node.",
 			Responses: operation.Responses(MaintenanceList{}, "the maintenances"),
 		},
-		begins(h, endpoint.BeginMaintenance, "Put the whole gateway under maintenance", notRunning),
-		ends(h, endpoint.EndMaintenance, "End the maintenance of the whole gateway"),
-		begins(h, endpoint.BeginClusterMaintenance, "Put clusters under maintenance", noSuchCluster),
-		ends(h, endpoint.EndClusterMaintenance, "End the maintenance of clusters"),
+		beginOperation(h, endpoint.BeginMaintenance, "Put the whole gateway under maintenance", notRunning),
+		endOperation(h, endpoint.EndMaintenance, "End the maintenance of the whole gateway"),
+		beginOperation(h, endpoint.BeginClusterMaintenance, "Put clusters under maintenance", noSuchCluster),
+		endOperation(h, endpoint.EndClusterMaintenance, "End the maintenance of clusters"),
 	}
 }
 
@@ -101,8 +101,8 @@ const severalText = " A path with a cluster can name up to 32, separated by comm
 // LocalParam limits a change to the node that answers.
 var LocalParam = operation.Switch("local", "1: change only the node that answers, without a write to the cluster; this works without a quorum")
 
-// begins returns the operation that begins a maintenance at the endpoint e. notFound documents its 404 response.
-func begins(h *Handler, e operation.Endpoint, summary string, notFound operation.Response) operation.Operation {
+// beginOperation returns the operation that begins a maintenance at the endpoint e. notFound documents its 404 response.
+func beginOperation(h *Handler, e operation.Endpoint, summary string, notFound operation.Response) operation.Operation {
 	create := operation.Switch("create", "1: only if this maintenance is not running")
 	running := operation.Fails(412, "conflict: with create=1, the maintenance is running, or with at, is planned already; with at, the planned one is running")
 	at := operation.Param{Name: "at", Text: "plan it for this time, such as 2026-12-01T10:00:00Z; create, merge and for then refer to the planned maintenance"}
@@ -118,8 +118,8 @@ func begins(h *Handler, e operation.Endpoint, summary string, notFound operation
 	}
 }
 
-// ends returns the operation that ends a maintenance at the endpoint e.
-func ends(h *Handler, e operation.Endpoint, summary string) operation.Operation {
+// endOperation returns the operation that ends a maintenance at the endpoint e.
+func endOperation(h *Handler, e operation.Endpoint, summary string) operation.Operation {
 	planned := operation.Switch("planned", "1: cancel or end the planned maintenance; otherwise it is ended only once it has begun, and no other one is running")
 	answers := operation.WriteResponses(MaintenanceChange{}, operation.Fails(404, "not_found: there is no such maintenance"), operation.Conflicting)
 	return operation.Operation{

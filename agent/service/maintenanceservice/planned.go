@@ -12,8 +12,8 @@ import (
 // This file decides which of a cluster's two keys a request concerns: that of the planned maintenance, or the other one. A request
 // without at or planned=1 ignores a planned maintenance until it has begun, and afterwards while the other one is running.
 
-// plans reports whether a request has the parameter at. An empty one counts, so that it can't begin a maintenance at once.
-func plans(c *operation.Call) bool {
+// plansMaintenance reports whether a request has the parameter at. An empty one counts, so that it can't begin a maintenance at once.
+func plansMaintenance(c *operation.Call) bool {
 	_, given := c.Query["at"]
 	return given
 }

@@ -32,13 +32,13 @@ func (h *Handler) maintenanceOf(c *operation.Call, key kv.Key, body, present []b
 		}}
 	}
 	now := c.Node.Now()
-	if ends := c.Query["for"] != "" || !m.Until.IsZero() || plans(c); ends && !c.Query.On("local") {
+	if ends := c.Query["for"] != "" || !m.Until.IsZero() || plansMaintenance(c); ends && !c.Query.On("local") {
 		if now, err = c.Node.TimeToStore(c); err != nil {
 			return nil, nil, err
 		}
 	}
 	start := now
-	if plans(c) {
+	if plansMaintenance(c) {
 		before := ReadWindow(string(key), present)
 		if m.From, err = startOf(c, now); err != nil {
 			return nil, nil, err
@@ -80,10 +80,10 @@ func (h *Handler) decodeMaintenance(c *operation.Call, key string, body, present
 		return spec.Decode(unplanned, body, form)
 	}
 	running := ReadWindow(key, present)
-	if plans(c) && !running.IsAhead(c.Node.Now()) {
+	if plansMaintenance(c) && !running.IsAhead(c.Node.Now()) {
 		return spec.Decoded{}, operation.CodeNotFound.Errorf("%s: no maintenance is planned; to plan one, omit merge=1 (--merge)", key).About(key)
 	}
-	if !plans(c) && !running.IsOn(c.Node.Now()) {
+	if !plansMaintenance(c) && !running.IsOn(c.Node.Now()) {
 		scope := "for all nodes"
 		if c.Query.On("local") {
 			scope = "for this node alone"
@@ -91,7 +91,7 @@ func (h *Handler) decodeMaintenance(c *operation.Call, key string, body, present
 		const text = "%s: no maintenance is running %s, so requests may have reached the backends; to begin one, omit merge=1 (--merge)"
 		return spec.Decoded{}, operation.CodeNotFound.Errorf(text, key, scope).About(key)
 	}
-	if c.Query["for"] != "" || plans(c) {
+	if c.Query["for"] != "" || plansMaintenance(c) {
 		running.Until = spec.Time{}
 	}
 	start := running.From

@@ -45,7 +45,7 @@ func (t *Table) protect(q *routing.Request, r *Result, e *exposure) {
 	if len(rivals) > 1 {
 		slices.SortStableFunc(rivals, compareRivals)
 	}
-	public := t.obey(q, r, e, rivals)
+	public := t.applyRivals(q, r, e, rivals)
 	if e.anyHost != nil && r.Closed == Open && !hasCheckingGuard(r.Decision) {
 		// The guard's own checks would send a site's cookies to another site's service, so the path is closed instead.
 		if guard := e.guardOfOtherHost(q, forwarded, depth, public); guard != nil {
@@ -54,8 +54,8 @@ func (t *Table) protect(q *routing.Request, r *Result, e *exposure) {
 	}
 }
 
-// obey gives r the checks of its rivals, the narrowest first, or closes it. It returns the rival that makes the path public, if any.
-func (t *Table) obey(q *routing.Request, r *Result, e *exposure, rivals []rival) (public *protection) {
+// applyRivals gives r the checks of its rivals, the narrowest first, or closes it. It returns the rival that makes the path public, if any.
+func (t *Table) applyRivals(q *routing.Request, r *Result, e *exposure, rivals []rival) (public *protection) {
 	isRepeated := false // the same path on another listener, or for other clients, is deliberate
 	for _, p := range rivals {
 		switch {
