@@ -18,7 +18,7 @@ import (
 
 // beginMaintenance serves a PUT, which begins, plans or changes maintenances on all nodes or, with local=1, on this node.
 func (h *Handler) beginMaintenance(c *operation.Call) error {
-	changes, err := changesOf(c, MaintenanceChange{Scope: maintenance.ScopeAll, On: true, Planned: plans(c), isAhead: plans(c)})
+	changes, err := changesOf(c, MaintenanceChange{Scope: maintenance.ScopeAll, On: true, Planned: plansMaintenance(c), isAhead: plansMaintenance(c)})
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (h *Handler) beginMaintenance(c *operation.Call) error {
 	for errors.Is(err, errWindowChanged) { // each retry follows another client's successful write, so the loop ends when those stop
 		err = h.putMaintenance(c, slices.Clone(changes), body)
 	}
-	if errors.As(err, new(*membership.NoQuorumError)) && !plans(c) {
+	if errors.As(err, new(*membership.NoQuorumError)) && !plansMaintenance(c) {
 		return fmt.Errorf("%w; without a quorum, begin a maintenance on each node with local=1 (--local)", err)
 	}
 	return err
@@ -81,10 +81,10 @@ func (h *Handler) putLocal(c *operation.Call, cluster string, change func(presen
 // errWindowChanged means that nothing was written, because the maintenance's key no longer met the conditions of the write.
 var errWindowChanged = errors.New("the maintenance was changed by another write")
 
-// putMaintenance writes the keys of maintenances for all nodes, and responds with changes, which it completes. With at, create=1 or
-// merge=1 it reads the keys first, and returns errWindowChanged without responding if another write changes one in between.
+// putMaintenance writes the keys of maintenances for all nodes, and responds with the changes, which it completes. With the parameter at,
+// create=1 or merge=1, it reads the keys first, and returns errWindowChanged without responding if another write changes one in between.
 func (h *Handler) putMaintenance(c *operation.Call, changes []MaintenanceChange, body []byte) (err error) {
-	reads := readsWindow(c) || plans(c)
+	reads := readsWindow(c) || plansMaintenance(c)
 	if reads {
 		if err := c.Node.CatchUp(c); err != nil {
 			return err
@@ -113,13 +113,13 @@ func (h *Handler) putMaintenance(c *operation.Call, changes []MaintenanceChange,
 // It returns a conflict if the request may not replace that entry.
 func (h *Handler) windowToPut(c *operation.Call, done *MaintenanceChange) (present kv.Entry, unchanged []kv.Compare, err error) {
 	var chosen []kv.Compare
-	if !plans(c) {
+	if !plansMaintenance(c) {
 		chosen = chooseWindow(done, c.Node.View(), c.Node.Now())
 	}
 	if present, unchanged, err = h.presentWindow(c, done.key()); err != nil {
 		return present, nil, err
 	}
-	if plans(c) {
+	if plansMaintenance(c) {
 		return present, unchanged, checkPlan(c, present)
 	}
 	author, _ := kv.AuthorOf(present.By)
@@ -136,7 +136,7 @@ func (h *Handler) presentWindow(c *operation.Call, key kv.Key) (entry kv.Entry, 
 		return stored, []kv.Compare{kv.IfModRev(key, stored.ModRev)}, nil
 	}
 	switch inFile := h.Gateway.Table().Static().SharedValue(string(key)); {
-	case inFile == nil:
+	case inFile == nil: // no file has the key either, so the entry stays empty
 	case c.Query.On("create"): // nothing is copied to the store, so the value may use variables
 		m := ReadWindow(string(key), spec.Encode(inFile))
 		entry = kv.Entry{By: "a configuration file", Value: spec.Encode(&spec.Maintenance{Enabled: m.Enabled, Until: m.Until})}
@@ -245,7 +245,7 @@ func (h *Handler) changeMaintenance(c *operation.Call, changes []MaintenanceChan
 }
 
 // noMaintenance returns the error for ending a maintenance that doesn't exist. The error also names maintenances that still reject
-// requests: those in others, which are notices from this node, and those that other nodes report.
+// requests: those in the given notices from this node, and those that other nodes report.
 func (h *Handler) noMaintenance(c *operation.Call, missing MaintenanceChange, others []spec.Fault) error {
 	cluster, text := missing.Cluster, "the whole gateway"
 	if cluster != "" {

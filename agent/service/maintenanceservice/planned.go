@@ -12,8 +12,8 @@ import (
 // This file decides which of a cluster's two keys a request concerns: that of the planned maintenance, or the other one. A request
 // without at or planned=1 ignores a planned maintenance until it has begun, and afterwards while the other one is running.
 
-// plans reports whether a request has the parameter at. An empty one counts, so that it can't begin a maintenance at once.
-func plans(c *operation.Call) bool {
+// plansMaintenance reports whether a request has the parameter at. An empty one counts, so that it can't begin a maintenance at once.
+func plansMaintenance(c *operation.Call) bool {
 	_, given := c.Query["at"]
 	return given
 }
@@ -43,7 +43,7 @@ func chooseWindow(done *MaintenanceChange, view kv.View, now time.Time) []kv.Com
 	return nil
 }
 
-// checkPlan returns a conflict if a request with at may not replace present, the entry of the planned maintenance's key.
+// checkPlan returns a conflict if a request with the parameter at may not replace the present entry of the planned maintenance's key.
 func checkPlan(c *operation.Call, present kv.Entry) error {
 	key := string(present.Key)
 	m := ReadWindow(key, present.Value)

@@ -45,7 +45,7 @@ func (t *Table) protect(q *routing.Request, r *Result, e *exposure) {
 	if len(rivals) > 1 {
 		slices.SortStableFunc(rivals, compareRivals)
 	}
-	public := t.obey(q, r, e, rivals)
+	public := t.applyRivals(q, r, e, rivals)
 	if e.anyHost != nil && r.Closed == Open && !hasCheckingGuard(r.Decision) {
 		// The guard's own checks would send a site's cookies to another site's service, so the path is closed instead.
 		if guard := e.guardOfOtherHost(q, forwarded, depth, public); guard != nil {
@@ -54,13 +54,13 @@ func (t *Table) protect(q *routing.Request, r *Result, e *exposure) {
 	}
 }
 
-// obey gives r the checks of its rivals, the narrowest first, or closes it. It returns the rival that makes the path public, if any.
-func (t *Table) obey(q *routing.Request, r *Result, e *exposure, rivals []rival) (public *protection) {
+// applyRivals gives r the checks of its rivals, the narrowest first, or closes it. It returns the rival that makes the path public, if any.
+func (t *Table) applyRivals(q *routing.Request, r *Result, e *exposure, rivals []rival) (public *protection) {
 	isRepeated := false // the same path on another listener, or for other clients, is deliberate
 	for _, p := range rivals {
 		switch {
-		case e.isExemptFrom(p.protection, p.narrower):
-		case p.absent && (e.private || (isRepeated && !p.off)):
+		case e.isExemptFrom(p.protection, p.narrower): // the route is an exception to this rival
+		case p.absent && (e.private || (isRepeated && !p.off)): // an absent rival closes no private route, nor a deliberately repeated path
 		case p.absent && !p.off && (p.narrower == 0 || t.hasTwin(q, e, p.protection)):
 			isRepeated = true
 		case p.absent:
@@ -166,6 +166,7 @@ func (e *exposure) guardOfOtherHost(q *routing.Request, forwarded []byte, depth 
 			isRepeated := p.forwarded == depth && (len(p.route.Spec.Clients) > 0 || e.hosts == AllHosts)
 			switch {
 			case e.isExemptFrom(p, p.forwarded-depth), public != nil && public.forwarded >= p.forwarded:
+				// The serving route or the public one is an exception to this guard.
 			case p.forwarded > depth:
 				return p
 			case around != nil && !isRepeated:
