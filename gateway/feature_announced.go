@@ -246,7 +246,9 @@ func (g *Gateway) logService(c plan.Change) {
 	}
 	if f := c.Now.Service; f.Lingers() && len(f.Members) == 0 && !c.Old.GetService().Lingers() {
 		until := "the end of the maintenance"
-		if !f.Until.IsZero() {
+		if f.IsProtected() {
+			until = "its settings are deleted"
+		} else if !f.Until.IsZero() {
 			until = f.Until.UTC().Format(time.RFC3339)
 		}
 		g.logger.Info("the last instance is gone", "route", f.ID, "keptUntil", until)

@@ -13,12 +13,14 @@ import (
 // maxUnfollowed limits the alarms of Unfollowed.
 const maxUnfollowed = 20
 
-// Unfollowed returns alarms for the routes that miss their service: restricting settings for a service that is unknown, and stored
+// Unfollowed returns alarms for the routes that miss their service: restricting settings for a service that is unknown or has stopped, and stored
 // copies that lack a host or path that the service announces.
 func Unfollowed(p *plan.Plan) (alarms finding.Alarms) {
 	for key, v := range p.Results.Under(plan.RoutePrefix) {
 		if v.Waits() && v.Settings.Restricted && !p.KnowsService(plan.IDOf(key)) {
 			alarms.Add(finding.SettingsWaiting, "the settings in %s restrict access, but no service %s is known", key, plan.IDOf(key)).Subject = key
+		} else if v.Settings != nil && p.Results.Get(plan.InstancePrefix+plan.IDOf(key)).GetService().IsKeptBySettings() {
+			alarms.Add(finding.SettingsWaiting, "service %s has stopped, and the settings in %s keep its hosts and path closed", plan.IDOf(key), key).Subject = key
 		} else if hidden := hiddenByCopy(v); hidden != nil {
 			alarms.Add(finding.CopyOutdated, "service %s announces %s, which %s lacks", plan.IDOf(key), strings.Join(hidden, " and "), key).Subject = key
 		}

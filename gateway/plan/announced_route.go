@@ -40,8 +40,10 @@ func (p *planner) validateAnnouncedRoute(key string, f *Service, v *Result) {
 	p.serve(r, spec.Encode(r.Spec), v)
 	if r.Problem == "" && f.Lingers() {
 		r.Problem = f.whyAbsent()
-		if !f.Until.IsZero() && len(f.unready) == 0 {
+		if !f.Until.IsZero() && len(f.unready) == 0 && !f.facts.protected {
 			r.Problem += "; unless another one starts, the route is removed at " + f.Until.UTC().Format(time.TimeOnly) + "Z"
+		} else if f.facts.protected {
+			r.Problem += "; the route stays until its settings are deleted, because they protect it"
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 type ClusterRef struct {
 	ID     string
 	Policy *spec.Cluster // for a named cluster, only the fields that policyOfRoutes keeps
-	Named  bool // the cluster is in Plan.Results; false if it belongs to one route
+	Named  bool          // the cluster is in Plan.Results; false if it belongs to one route
 	// HasSubsets is set if a request's version or endpoint, or a standby, may limit the choice of destinations.
 	HasSubsets bool
 

@@ -63,6 +63,8 @@ func (p *planner) read(previous *Plan) (stale []string) {
 			stale = append(stale, string(key))
 			if isMaintenance(string(key)) {
 				stale = append(stale, p.inactiveServices(MaintainedCluster(string(key)))...)
+			} else if id, isRoute := strings.CutPrefix(string(key), RoutePrefix); isRoute && id != "" { // settings may keep the service's route
+				stale = append(stale, p.inactiveServices(id)...)
 			}
 		case strings.HasPrefix(string(key), ServicePrefix):
 			stale = append(stale, InstancePrefix+IDOf(string(key)))

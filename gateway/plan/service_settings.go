@@ -78,6 +78,22 @@ func (p *planner) fileRestrictions(key string) *Route {
 	return s
 }
 
+// settingsProtect reports whether the settings for a service protect its route announced, and no file has a route in its place.
+func (p *planner) settingsProtect(id string, announced *spec.Route) bool {
+	protects := func(settings *spec.Route, faults spec.Faults) bool {
+		r := &Route{Spec: WithRestrictingSteps(p.Steps, settings), rare: &rareParts{faults: faults}}
+		return r.Protects() && settings.Within.Covers(announced.Hosts, announced.Path)
+	}
+	stored, static := p.versionEdit.Get(RoutePrefix+id), p.Static.Routes[id]
+	switch {
+	case p.hasStoredRoute(RoutePrefix+id) || p.fileRoute(id) != nil:
+		return false
+	case stored != nil && protects(stored.Value.(*spec.Route), stored.Faults):
+		return true
+	}
+	return static != nil && protects(static, nil)
+}
+
 // keepFileRestrictions adds the restrictions of the file's settings to the stored ones in v.
 func (p *planner) keepFileRestrictions(key string, v *Result) {
 	file, s := p.fileRestrictions(key), v.Settings

@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/gatewaytest"
 	"grapevine/gateway/plan"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -94,6 +95,32 @@ func TestLateRecordOfAnEarlierEndDoesNotCount(t *testing.T) {
 		s.Put(shopRecord, string(late))
 		s.wantAfter(time.Minute, plan.ServiceDown, keptFromSite)
 	})
+}
+
+func TestProtectingSettingsKeepTheRouteOfTheirService(t *testing.T) {
+	const settings, refused = "gateway/routes/shop", `"status":403`
+	for state, end := range map[plan.ServiceState]func(*timedShop){plan.ServiceStopped: (*timedShop).stopCleanly, plan.ServiceDown: (*timedShop).crash} {
+		withTimedShop(t, func(s *timedShop) {
+			s.Put(settings, `{"ipAllowList":["10.0.0.0/8"]}`)
+			s.Announce("next/a", "/shop/{**rest}", "http://127.0.0.1:2")
+			end(s)
+			s.wantAfter(time.Minute, state, refused)
+			for range 2 {
+				s.record()
+				time.Sleep(48 * time.Hour)
+			}
+			s.record()
+			s.restart()
+			s.wantAfter(time.Minute, plan.ServiceStopped, refused)
+			testutil.Contains(s.T, fmt.Sprint(s.Gateway.Table().UnfollowedServices()), "keep its hosts and path closed")
+
+			s.Do(s.Own.Withdraw(gatewaytest.InstanceKey("next/a")))
+			time.Sleep(48 * time.Hour)
+			s.Put(settings, `{"timeout":"1m"}`)
+			s.record()
+			s.wantAfter(time.Second, "", "site")
+		})
+	}
 }
 
 func TestRecordFromTheFutureDoesNotHideACrash(t *testing.T) {
