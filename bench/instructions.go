@@ -20,8 +20,8 @@ var underCallgrind = []string{"env", "GODEBUG=asyncpreemptoff=1", "valgrind", "-
 
 var callgrindTotal = regexp.MustCompile(`(?m)^totals: (\d+)$`)
 
-// recount counts the instructions of both builds for a row that has lost time.
-func (p *plan) recount(ctx context.Context, w work) error {
+// compareInstructions counts the instructions of both builds for a work.
+func (p *plan) compareInstructions(ctx context.Context, w work) error {
 	if _, err := lookPath("valgrind"); err != nil {
 		return err
 	}
@@ -41,11 +41,15 @@ func (p *plan) recount(ctx context.Context, w work) error {
 	return nil
 }
 
-// countInstructions returns the instructions that a warm peer runs in user space for one request. The work must need no backend.
+// countInstructions returns the instructions that a warm peer runs in user space for one request.
 func (p *plan) countInstructions(ctx context.Context, which peer, w work) (float64, error) {
-	const unusedPort = 1
+	backend, port, err := p.startBackend(ctx, w)
+	if err != nil {
+		return 0, err
+	}
+	defer backend.stop()
 	which.counted = true
-	r, err := p.start(ctx, which, w, unusedPort)
+	r, err := p.start(ctx, which, w, port)
 	if err != nil {
 		return 0, err
 	}

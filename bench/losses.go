@@ -5,6 +5,8 @@ package main
 import (
 	"errors"
 	"fmt"
+
+	"grapevine/internal/base/xslices"
 )
 
 // toleratedRatio allows a loss of 3 %, because less is not worth more complex code.
@@ -15,12 +17,13 @@ const toleratedRatio = 0.97
 func (r run) losses() (err error) {
 	for _, w := range r.present(func(w work) bool { return w.kind == cpuCost }) {
 		e := ratio(r.of(w, beforeName), r.of(w, oursName))
-		instructions, counted := r.Instructions[w.name]
-		switch {
-		case counted && instructions < toleratedRatio:
-			err = errors.Join(err, fmt.Errorf("%s: before ÷ Grapevine is %s, and %.3f in instructions", w.name, e, instructions))
-		case !counted && (e.high < toleratedRatio || e.low == 0):
+		if _, counted := r.Instructions[w.name]; !counted && (e.high < toleratedRatio || e.low == 0) {
 			err = errors.Join(err, fmt.Errorf("%s: before ÷ Grapevine is %s", w.name, e))
+		}
+	}
+	for name, counted := range xslices.ByKey(r.Instructions) {
+		if counted < toleratedRatio {
+			err = errors.Join(err, fmt.Errorf("%s: before ÷ Grapevine is %.3f in instructions", name, counted))
 		}
 	}
 	return err

@@ -12,10 +12,11 @@ import (
 	"strings"
 )
 
-// These lines mark the beginning and the end of the tables in the page.
+// These lines mark the beginning and the end of the generated parts of a page.
 const (
-	markBegin = "<!-- bench: begin. Written by \"go run ./bench -update\"; do not edit. -->"
-	markEnd   = "<!-- bench: end -->"
+	markTables  = "<!-- bench: begin. Written by \"go run ./bench -update\"; do not edit. -->"
+	markSummary = "<!-- bench: summary. Written by \"go run ./bench -update\"; do not edit. -->"
+	markEnd     = "<!-- bench: end -->"
 )
 
 // show prints the tables, and updates the page if requested.
@@ -31,24 +32,25 @@ func show(found run, o options, stdout io.Writer) error {
 		slices.ContainsFunc(found.Peers, func(p peerFacts) bool { return p.Skipped != "" }) {
 		return fmt.Errorf("%s is unchanged: it shows one whole run, and this one lacks a peer or a measurement", o.page)
 	}
-	page, err := os.ReadFile(o.page)
+	docs := filepath.Dir(o.page)
+	return errors.Join(
+		replacePart(o.page, markTables, tables),
+		replacePart(o.page, markSummary, found.summary()),
+		replacePart(filepath.Join(docs, "..", "README.md"), markSummary, found.summary()),
+		os.WriteFile(filepath.Join(docs, "images", "performance.svg"), []byte(found.chart()), 0o644),
+	)
+}
+
+// replacePart replaces the part of a file between a mark and the next markEnd.
+func replacePart(file, mark, text string) error {
+	page, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
-	changed, err := between(string(page), tables)
-	if err != nil {
-		return fmt.Errorf("%s: %w", o.page, err)
-	}
-	chart := filepath.Join(filepath.Dir(o.page), "images", "performance.svg")
-	return errors.Join(os.WriteFile(chart, []byte(found.chart()), 0o644), os.WriteFile(o.page, []byte(changed), 0o644))
-}
-
-// between replaces the part of the page between the marks.
-func between(page, tables string) (string, error) {
-	head, rest, begins := strings.Cut(page, markBegin+"\n")
+	head, rest, begins := strings.Cut(string(page), mark+"\n")
 	_, tail, ends := strings.Cut(rest, markEnd)
 	if !begins || !ends {
-		return "", errors.New("the marker lines of the tables are missing")
+		return fmt.Errorf("%s lacks the line %s, or the line that ends that part", file, mark)
 	}
-	return head + markBegin + "\n\n" + tables + markEnd + tail, nil
+	return os.WriteFile(file, []byte(head+mark+"\n\n"+text+markEnd+tail), 0o644)
 }

@@ -46,6 +46,9 @@ func configureGateway(s setup) ([]string, string, error) {
 	return args, string(config), os.WriteFile(file, config, 0o600)
 }
 
+// guardCount is the number of protected routes in a guarded work.
+const guardCount = 20
+
 func gatewaySettings(s setup) (object, error) {
 	scheme, cluster, config, routes := "http", object{}, object{}, object{}
 	settings := object{"clusters": object{"backend": cluster}, "routes": routes, "config": config}
@@ -65,7 +68,15 @@ func gatewaySettings(s setup) (object, error) {
 		cert, _, _ := strings.Cut(string(text), "-----BEGIN PRIVATE KEY")
 		scheme, settings["secrets"], cluster["tls"] = "https", object{"ca": cert}, object{"ca": "secret:ca"}
 	}
-	cluster["destinations"] = object{"one": object{"address": fmt.Sprintf("%s://127.0.0.1:%d", scheme, s.upstream)}}
+	destination := object{"address": fmt.Sprintf("%s://127.0.0.1:%d", scheme, s.upstream)}
+	destinations := object{"one": destination}
+	cluster["destinations"] = destinations
+	for i := 1; s.balanced && i < instanceCount; i++ {
+		destinations[fmt.Sprint("copy", i)] = destination
+	}
+	for i := 0; s.guarded && i < guardCount; i++ {
+		routes[fmt.Sprint("guard", i)] = object{"path": fmt.Sprintf("/private%d/{**rest}", i), "cluster": "backend", "ipAllowList": []string{"10.0.0.0/8"}}
+	}
 	if s.announced {
 		delete(cluster, "destinations")
 		cluster["resilience"] = object{"circuitBreaker": object{"failureThreshold": 0.5}}
@@ -107,6 +118,15 @@ func changeGateway(ctx context.Context, _ *process, s setup) error {
 
 // call calls the API of the measured node, and decodes the response into result.
 func (s setup) call(ctx context.Context, method, path, body string, result any) error {
+	said, err := s.fetch(ctx, method, path, body)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(said, result)
+}
+
+// fetch is like call, but returns the body of the response.
+func (s setup) fetch(ctx context.Context, method, path, body string) ([]byte, error) {
 	client := &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -115,20 +135,20 @@ func (s setup) call(ctx context.Context, method, path, body string, result any) 
 	}}
 	request, err := http.NewRequestWithContext(ctx, method, "http://agent"+path, strings.NewReader(body))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	request.Header.Set("Content-Type", "application/json")
 	response, err := client.Do(request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer response.Body.Close()
 	said, err := io.ReadAll(response.Body)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if response.StatusCode/100 != 2 {
-		return fmt.Errorf("%s %s: status %d: %s", method, path, response.StatusCode, said)
+		return nil, fmt.Errorf("%s %s: status %d: %s", method, path, response.StatusCode, said)
 	}
-	return json.Unmarshal(said, result)
+	return said, nil
 }

@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -123,7 +124,8 @@ func (r run) table(b *strings.Builder, unit string, works []work) {
 			cells = append(cells, r.cell(w, c))
 		}
 		if w.kind == cpuCost {
-			cells = append(cells, r.betterPeer(w).String())
+			best := r.betterPeer(w)
+			cells = append(cells, best.String()+when(best.isUndecided(), ", undecided"))
 		}
 		fmt.Fprintf(b, "| %s |\n", strings.Join(cells, " | "))
 	}
@@ -191,7 +193,7 @@ func (r run) facts(b *strings.Builder) {
 		}
 		programs = append(programs, c.title+" "+strings.Join(versions, " / "))
 	}
-	paragraph(b, "Measured on %s with %s, on %d cores (%s), in %d sweeps with slices of %v. Other programs used up to %.0f %% of the CPUs.%s%s",
+	paragraph(b, "Measured on %s with %s, on %d cores (%s), in at least %d sweeps with slices of %v. Other programs used up to %.0f %% of the CPUs.%s%s",
 		r.Start.UTC().Format("2 January 2006"), strings.Join(programs, ", "), r.CPUs, r.Model, r.Sweeps, r.Each, 100*r.Others, r.control(), r.before())
 }
 
@@ -212,6 +214,9 @@ func (r run) control() string {
 func (r run) before() (text string) {
 	for _, w := range r.present(func(w work) bool { return w.kind == cpuCost && len(r.of(w, beforeName)) > 0 }) {
 		text += fmt.Sprintf(" For %s, before ÷ Grapevine is %s.", w.name, ratio(r.of(w, beforeName), r.of(w, oursName)))
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Instructions)) {
+		text += fmt.Sprintf(" For the instructions of %s, it is %.3f.", name, r.Instructions[name])
 	}
 	return text
 }

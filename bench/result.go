@@ -42,7 +42,7 @@ type run struct {
 	Smoke   bool          `json:"smoke"`
 	Others  float64       `json:"others"` // share of the two CPUs that other programs used during the most disturbed group of works
 	Peers   []peerFacts   `json:"peers"`
-	// Instructions has the ratio before ÷ Grapevine for the works that were recounted.
+	// Instructions has the ratio before ÷ Grapevine for the works whose instructions were counted.
 	Instructions map[string]float64 `json:"instructions,omitempty"`
 	rows         []row
 }

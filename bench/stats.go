@@ -57,6 +57,14 @@ func (e estimate) String() string {
 	return spread(e).format("%.2f")
 }
 
+// precision is how far the bounds of an interval may be from its median, as a share of that.
+const precision = 0.1
+
+// isUndecided reports whether there are figures, but their interval is too wide to publish a result.
+func (e estimate) isUndecided() bool {
+	return e.low < (1-precision)*e.median || e.high > (1+precision)*e.median
+}
+
 // ratio divides the CPU time per request of two series of rows, sweep by sweep, so that a disturbance of a whole
 // sweep cancels out.
 func ratio(dividends, divisors []row) estimate {
@@ -77,7 +85,7 @@ func (r run) betterPeer(w work) estimate {
 	var best estimate
 	for _, peer := range r.Peers {
 		switch e := ratio(r.of(w, peer.Name), r.of(w, oursName)); {
-		case peer.Product == ourProduct || peer.Name == relayName || e == estimate{}:
+		case !isRival(peer.Name, peer.Product) || e == estimate{}: // it can't be the better peer
 		case best == estimate{}:
 			best = e
 		default:
@@ -86,6 +94,9 @@ func (r run) betterPeer(w work) estimate {
 	}
 	return best
 }
+
+// isRival reports whether a peer is another proxy, and not a build of Grapevine or the relay.
+func isRival(name, product string) bool { return product != ourProduct && name != relayName }
 
 // inTurn returns the order of a sweep. It rotates, so that everyone has each position equally often. Every other
 // full rotation is reversed, so that no one always follows the same neighbour.

@@ -48,7 +48,8 @@ type running struct {
 // maxTries is how often a group of works is measured at most, if other programs disturb it or a measurement fails.
 const maxTries = 3
 
-func (p *plan) measure(ctx context.Context) (err error) {
+// eachGroup starts the servers that all works share, and calls a function for each group of works.
+func (p *plan) eachGroup(ctx context.Context, do func(context.Context, []work) error) (err error) {
 	if p.issuer, err = startIssuer(p.dir); err != nil {
 		return err
 	}
@@ -67,17 +68,24 @@ func (p *plan) measure(ctx context.Context) (err error) {
 		for same < len(p.work) && p.work[0].service != "" && p.work[same].service != "" {
 			same++
 		}
-		if err := p.measureGroup(ctx, p.work[:same]); err != nil {
+		if err := do(ctx, p.work[:same]); err != nil {
 			return err
-		}
-		if p.noLosses && p.run.needsRecount(p.work[0]) {
-			if err := p.recount(ctx, p.work[0]); err != nil {
-				return err
-			}
 		}
 		p.work = p.work[same:]
 	}
 	return ctx.Err()
+}
+
+// measure measures the time of a group of works, or their instructions, or both.
+func (p *plan) measure(ctx context.Context, group []work) error {
+	w := group[0]
+	if w.kind == instructions {
+		return p.compareInstructions(ctx, w)
+	}
+	if err := p.measureGroup(ctx, group); err != nil || !p.noLosses || !p.run.needsRecount(w) {
+		return err
+	}
+	return p.compareInstructions(ctx, w)
 }
 
 func (p *plan) measureGroup(ctx context.Context, group []work) error {
@@ -225,7 +233,11 @@ func (r *running) stop() {
 // sweep gives each peer one slice of a work before the next work, so that a disturbance affects all peers alike. The order
 // of the works alternates too, for ratios between works.
 func (p *plan) sweep(ctx context.Context, all []*running, group []work) {
-	for sweep := range p.sweepsOf(group[0]) {
+	least := p.sweepsOf(group[0])
+	for sweep := range maxRepeats * least {
+		if sweep >= least {
+			all = p.undecided(all, group[0])
+		}
 		for _, w := range group {
 			for _, r := range inTurn(all, sweep) {
 				got := p.loadOn(ctx, r, w)
@@ -237,6 +249,22 @@ func (p *plan) sweep(ctx context.Context, all []*running, group []work) {
 		}
 		slices.Reverse(group)
 	}
+}
+
+// maxRepeats limits the sweeps of a work whose interval stays wide, as a multiple of the usual number.
+const maxRepeats = 4
+
+// undecided returns the peers that need another sweep of a work: none if its interval is narrow enough, and otherwise Grapevine and
+// the proxies that may be the better peer.
+func (p *plan) undecided(all []*running, w work) []*running {
+	best := p.run.betterPeer(w)
+	if p.run.Smoke || w.kind != cpuCost || !best.isUndecided() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(r *running) bool {
+		mayBeBest := isRival(r.peer.name, r.peer.product) && ratio(p.run.of(w, r.peer.name), p.run.of(w, oursName)).low <= best.high
+		return r.peer.name != oursName && !mayBeBest
+	})
 }
 
 // sweepsOf gives the headline rows most of the time. Memory hardly varies.

@@ -26,6 +26,7 @@ const (
 	busyLatency              // p99 of the same requests; it is shown with busyTime, and is no work of its own
 	lostRequests             // all failed requests; like busyLatency, it is a further figure of another work
 	bodyBytes                // average size of the bodies that clients receive; also a further figure
+	instructions             // instructions for a request, compared with an earlier build
 )
 
 // These are the values of work.backend: the protocol in which a proxy reaches an nginx.
@@ -64,6 +65,8 @@ type work struct {
 	smallHalf  bool   // only the smaller half of the mix
 	announced  bool   // ten instances, of which one is replaced each second
 	unkept     bool   // the backend closes each connection after one response
+	balanced   bool   // the cluster lists its backend as ten destinations
+	guarded    bool   // further routes protect other paths of the backend
 	service    string // one of services, or "" for the ordinary backend
 }
 
@@ -121,6 +124,12 @@ var allWork = []work{
 	{name: "idle/https", title: "of 2,000 with TLS", kind: idleConns, conns: 2000, tls: wire.Kept},
 	{name: "idle/http2", title: "of 2,000 with TLS and HTTP/2", kind: idleConns, conns: 2000, streams: 1, tls: wire.Kept},
 	{name: "idle/websocket", title: "of 2,000 WebSockets with TLS", kind: idleConns, body: wire.WebSocketPath, conns: 2000, tls: wire.Kept},
+}
+
+// countedWork is for comparisons with an earlier build. The code that it guards takes too little time to show a small loss.
+var countedWork = []work{
+	{name: "counted/balancer", kind: instructions, conns: 16, balanced: true},
+	{name: "counted/guards", kind: instructions, conns: 16, guarded: true},
 }
 
 // logged reports whether the proxies write an access log, set a correlation id and count requests for a rate limit.
@@ -199,16 +208,16 @@ func (w work) load(port int, duration time.Duration) wire.Load {
 	return l
 }
 
-// chosenWork returns the works whose name matches a regular expression.
-func chosenWork(pattern string) ([]work, error) {
+// chosenWork returns those of the works whose name matches a regular expression.
+func chosenWork(works []work, pattern string) ([]work, error) {
 	choice, err := regexp.Compile(pattern)
 	if err != nil {
 		return nil, err
 	}
-	chosen := slices.DeleteFunc(slices.Clone(allWork), func(w work) bool { return !choice.MatchString(w.name) })
+	chosen := slices.DeleteFunc(slices.Clone(works), func(w work) bool { return !choice.MatchString(w.name) })
 	if len(chosen) == 0 {
 		var names []string
-		for _, w := range allWork {
+		for _, w := range works {
 			names = append(names, w.name)
 		}
 		return nil, fmt.Errorf("no work matches %q; there are: %v", pattern, names)
