@@ -193,3 +193,11 @@ func TestPlannedMaintenanceBringsBackAStoppedService(t *testing.T) {
 		s.wantAfter(10*time.Minute, "", "site")
 	})
 }
+
+func TestDrainedInstanceGetsNothingFromARestartedGateway(t *testing.T) {
+	withTimedShop(t, func(s *timedShop) {
+		drain(s.Announcer, "shop/a")
+		s.restart()
+		s.wantAfter(time.Second, plan.ServiceStopped, "no_destination")
+	})
+}
