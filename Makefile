@@ -297,14 +297,17 @@ profile: build ## record cli/agent/default.pgo, with which releases are built
 bench-release: override PGO = off
 bench-release: build ## compare with earlier releases; SWEEPS= DURATION= WORK=
 	$(GO) build -o bin/bench ./bench
-	@$(MAKE) -j1 -k against-$(LAST_RELEASE) against-$(BENCH_BASE)
+	@$(MAKE) -j1 -k instruction-budgets against-$(LAST_RELEASE) against-$(BENCH_BASE)
+
+instruction-budgets:
+	bin/bench -no-losses -peers grapevine -work '^counted'
 
 against-%:
 	rm -rf .tools/source
 	git archive --prefix=.tools/source/ $* | tar -x
 	$(GO) -C .tools/source build -pgo=off -ldflags '$(LDFLAGS) -X grapevine/cli.version=$*' -o '$(CURDIR)/bin/agent-before' ./cli/agent
 	rm -rf .tools/source
-	bin/bench -before bin/agent-before -no-losses -peers grapevine,before -work '^(http[12s]|announced|backend|two|token|features|routes|file|cache|counted)' $(BENCH_FLAGS)
+	bin/bench -before bin/agent-before -no-losses -peers grapevine,before -work '^(http[12s]|announced|backend|two|token|features|routes|file|cache)' $(BENCH_FLAGS)
 
 bench-faults: build peers ## measure what sick instances cost; SMOKE= UPDATE=
 	$(BENCH_CLUSTER) -faults

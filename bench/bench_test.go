@@ -5,6 +5,8 @@ package main
 import (
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -113,9 +115,13 @@ func TestSpread(t *testing.T) {
 }
 
 func TestPageWithoutMarks(t *testing.T) {
-	for _, page := range []string{"", markBegin + "\n", markEnd + "\n"} {
-		if got, err := between(page, "tables"); err == nil {
-			t.Errorf("%q becomes %q", page, got)
+	for _, page := range []string{"", markTables + "\n", markEnd + "\n"} {
+		file := filepath.Join(t.TempDir(), "page.md")
+		if err := os.WriteFile(file, []byte(page), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if replacePart(file, markTables, "tables") == nil {
+			t.Errorf("%q is accepted", page)
 		}
 	}
 }

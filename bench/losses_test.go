@@ -48,3 +48,13 @@ func TestInstructionsDecideARowForFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestCountedWorksHaveABudget(t *testing.T) {
+	for _, w := range countedWork {
+		for added, lost := range map[float64]bool{w.budget: false, w.budget + 0.001: true} {
+			if err := (run{Added: map[string]float64{w.name: added}}).losses(); (err != nil) != lost {
+				t.Errorf("%s adds %v: got %v", w.name, added, err)
+			}
+		}
+	}
+}

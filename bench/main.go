@@ -250,7 +250,7 @@ func newPlan(o options, progress io.Writer) (*plan, error) {
 		load: strconv.Itoa(cpus[0]), proxies: strconv.Itoa(cpus[1]),
 		run: run{Start: time.Now(), Command: o.command, Sweeps: o.sweeps, Each: o.duration, CPUs: len(cpus), Go: runtime.Version(), Model: cpuModel(), Smoke: o.smoke},
 	}
-	p.run.Instructions = map[string]float64{}
+	p.run.Instructions, p.run.Added = map[string]float64{}, map[string]float64{}
 	if err := errors.Join(p.choosePeers(o), writeCert(p.cert)); err != nil {
 		os.RemoveAll(dir)
 		return nil, err

@@ -44,7 +44,9 @@ type run struct {
 	Peers   []peerFacts   `json:"peers"`
 	// Instructions has the ratio before ÷ Grapevine for the works whose instructions were counted.
 	Instructions map[string]float64 `json:"instructions,omitempty"`
-	rows         []row
+	// Added has the share of instructions that each counted work adds to a plain request.
+	Added map[string]float64 `json:"added,omitempty"`
+	rows  []row
 }
 
 type peerFacts struct {

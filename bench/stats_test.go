@@ -53,7 +53,7 @@ func TestRatios(t *testing.T) {
 	for _, want := range []string{
 		"| Grapevine | before | nginx | HAProxy | better peer ÷ Grapevine |",
 		"| 260 (6,000,000 failed) / 360 (6,000,000 failed) |",
-		"| 1.90 [1.50–2.20] |",
+		"| 1.90 [1.50–2.20], undecided |",
 		">1.90</text>",
 		"had ratios from 1.05 to 1.05",
 		"before ÷ Grapevine is 0.50 [too few sweeps]",

@@ -35,6 +35,8 @@ type plan struct {
 	syslog   net.Listener
 	mix      []document
 	run      run
+
+	plainCount float64 // the instructions for a request of plainWork; 0 until they are counted
 }
 
 type running struct {
@@ -80,7 +82,7 @@ func (p *plan) eachGroup(ctx context.Context, do func(context.Context, []work) e
 func (p *plan) measure(ctx context.Context, group []work) error {
 	w := group[0]
 	if w.kind == instructions {
-		return p.compareInstructions(ctx, w)
+		return p.checkBudget(ctx, w)
 	}
 	if err := p.measureGroup(ctx, group); err != nil || !p.noLosses || !p.run.needsRecount(w) {
 		return err

@@ -26,7 +26,7 @@ const (
 	busyLatency              // p99 of the same requests; it is shown with busyTime, and is no work of its own
 	lostRequests             // all failed requests; like busyLatency, it is a further figure of another work
 	bodyBytes                // average size of the bodies that clients receive; also a further figure
-	instructions             // instructions for a request, compared with an earlier build
+	instructions             // instructions for a request, compared with those of plainWork
 )
 
 // These are the values of work.backend: the protocol in which a proxy reaches an nginx.
@@ -40,6 +40,7 @@ const (
 type work struct {
 	name, title string
 	goal        float64 // for the better peer ÷ Grapevine; only headline rows have one
+	budget      float64 // the share of instructions that a counted work may add to those of plainWork
 	kind        kind
 	onlyOurs    bool
 
@@ -126,10 +127,13 @@ var allWork = []work{
 	{name: "idle/websocket", title: "of 2,000 WebSockets with TLS", kind: idleConns, body: wire.WebSocketPath, conns: 2000, tls: wire.Kept},
 }
 
-// countedWork is for comparisons with an earlier build. The code that it guards takes too little time to show a small loss.
+// plainWork has one route and one destination.
+var plainWork = work{name: "plain", kind: instructions, conns: 16}
+
+// countedWork has the features that take too little time for a timed row to show their growth.
 var countedWork = []work{
-	{name: "counted/balancer", kind: instructions, conns: 16, balanced: true},
-	{name: "counted/guards", kind: instructions, conns: 16, guarded: true},
+	{name: "counted/balancer", kind: instructions, conns: 16, balanced: true, budget: 0.05},
+	{name: "counted/guards", kind: instructions, conns: 16, guarded: true, budget: 0.06},
 }
 
 // logged reports whether the proxies write an access log, set a correlation id and count requests for a rate limit.
