@@ -55,6 +55,9 @@ type guardReport struct {
 	findGuards sync.Once
 	guards     map[string][]string // the ids of each route's guards, by its key
 
+	findProtected sync.Once
+	protected     []string
+
 	findUndecided sync.Once
 	undecided     finding.Alarms
 
@@ -76,6 +79,17 @@ func (t *Table) guardsOf(r *route) []string {
 	report := t.guardReport
 	report.findGuards.Do(func() { report.guards = analysis.Guards(t.ChangeSince(t)) })
 	return report.guards[r.planned.Key]
+}
+
+// ProtectedRoutes returns the sorted keys of the routes that get another route's checks, or 404, only because it protects a path.
+func (g *Gateway) ProtectedRoutes() []string {
+	t := g.Table()
+	if t == nil {
+		return nil
+	}
+	report := t.guardReport
+	report.findProtected.Do(func() { report.protected = analysis.ProtectedRoutes(t.ChangeSince(t)) })
+	return slices.Clone(report.protected)
 }
 
 // UndecidedPaths returns alarms for the paths that are protected on one host, and open at the same backend on another.

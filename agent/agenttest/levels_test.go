@@ -29,17 +29,12 @@ func runsLevel(n *agenttest.Simulated, level int) {
 
 func TestOnlyThePreviousReleaseAndLaterOnesJoin(t *testing.T) {
 	simulate(t, 1, 0, func(t *testing.T, s *agenttest.Simulation) {
-		join := func(level int) error {
-			joining := nodeauth.Joining{Level: level, Version: "old", Token: s.Nodes[0].Token("edge"), Dial: s.Network.Host("10.0.0.99").Dial}
-			_, _, err := nodeauth.Join(t.Context(), nodeauth.Options{Node: "01h00000000000000000000099"}, joining)
-			return err
-		}
-		refusal, refused := errors.AsType[*nodeauth.Refusal](join(spec.MinLevel - 1))
+		refusal, refused := errors.AsType[*nodeauth.Refusal](joinAt(t, s, spec.MinLevel-1))
 		if !refused || refusal.Reason != nodeauth.ReasonLevel {
 			t.Fatalf("an older release: got %v, want a refusal", refusal)
 		}
 		testutil.Contains(t, refusal.Message, "version old", spec.PreviousRelease)
-		if err := join(spec.MinLevel); err != nil {
+		if err := joinAt(t, s, spec.MinLevel); err != nil {
 			t.Errorf("the previous release: %v", err)
 		}
 	})
@@ -189,4 +184,51 @@ func TestNewValueWaitsForTheLeadersLevel(t *testing.T) {
 		time.AfterFunc(time.Second, func() { _ = own.Put(kv.Key(key), []byte(facts)) })
 		edge.MustSet("gateway/config/auth", newerAuth)
 	})
+}
+
+// joinAt lets a new edge with a feature level ask for its certificate.
+func joinAt(t *testing.T, s *agenttest.Simulation, level int) error {
+	joining := nodeauth.Joining{Level: level, Version: "old", Token: s.Nodes[0].Token("edge"), Dial: s.Network.Host("10.0.0.99").Dial}
+	_, _, err := nodeauth.Join(t.Context(), nodeauth.Options{Node: "01h00000000000000000000099"}, joining)
+	return err
+}
+
+// forwardingRoute returns a route with a backend and further fields.
+func forwardingRoute(path, fields string) string {
+	return fmt.Sprintf(`{"path":%q,"backends":["http://10.9.0.1"]%s}`, path, fields)
+}
+
+func TestPreviousReleaseStaysOutOfAConfigurationThatItWouldIgnore(t *testing.T) {
+	for key, value := range map[string]string{
+		"gateway/config/auth":   newerAuth,
+		"gateway/routes/export": forwardingRoute("/admin/export", ""),
+	} {
+		t.Run(key, func(t *testing.T) {
+			simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
+				leader, edge := s.Nodes[0], s.Nodes[1]
+				leader.MustSet("gateway/routes/admin", forwardingRoute("/admin/{**rest}", `,"ipAllowList":["10.0.0.0/8"]`))
+				leader.MustSet("gateway/routes/heir", forwardingRoute("/admin/heir", `,"inheritAccess":true`))
+				leader.MustSet(key, value)
+				<-time.After(time.Second) // the gateway builds its table
+
+				refusal, refused := errors.AsType[*nodeauth.Refusal](joinAt(t, s, spec.MinLevel))
+				if !refused || refusal.Reason != nodeauth.ReasonLevel {
+					t.Fatalf("got %v, want a refusal", refusal)
+				}
+				keys := fmt.Sprintf("feature level %d for %s", spec.FeatureLevel, key)
+				testutil.Contains(t, refusal.Message, keys+":", "upgrade this node")
+
+				runsLevel(edge, spec.MinLevel)
+				awaitAlarm(leader, keys+", so node "+edge.Name, 10*time.Second)
+				if err := joinAt(t, s, spec.MinLevel); err != nil {
+					t.Errorf("beside a member of the previous release: %v", err)
+				}
+
+				if _, err := leader.Delete(key, 10*time.Second); err != nil {
+					t.Fatal(err)
+				}
+				leader.Await("the end of the alarm", 10*time.Second, func() bool { return !hasAlarm(leader, tooOldAlarm) })
+			})
+		})
+	}
 }

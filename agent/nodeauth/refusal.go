@@ -19,7 +19,7 @@ const (
 	ReasonClock    Reason = "clock"         // the clocks differ too much
 	ReasonRevoked  Reason = "revoked"       // the node was removed from the cluster
 	ReasonTaken    Reason = "taken"         // another key has the node's id
-	ReasonLevel    Reason = "level"         // the program is older than the previous release
+	ReasonLevel    Reason = "level"         // the program is too old for the cluster or its configuration
 	ReasonVoter    Reason = "ask-a-voter"   // only a voter can accept the node, and this node reaches none
 	ReasonNoQuorum Reason = "no-quorum"     // the voters could not agree in time
 	ReasonBusy     Reason = "busy"          // too many concurrent joins

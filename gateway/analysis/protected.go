@@ -3,6 +3,7 @@ package analysis
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
 )
 
 // This file tells operators which routes protect the paths of others, and finds the writes that end such a protection or need a
@@ -201,8 +203,22 @@ const (
 
 // Guards returns the ids of some routes whose checks or 404 the requests of another route get, by the key of that route.
 func Guards(c Change) map[string][]string {
+	return sampleGuards(&c, func(_ *routing.Request, d selection.Result) []*plan.Route { return slices.Collect(d.Guards()) })
+}
+
+// ProtectedRoutes returns the sorted keys of the routes that have a guard only because it protects a path. Unlike Guards, it leaves
+// out the routes that inherit their checks in any case, as with inheritAccess.
+func ProtectedRoutes(c Change) []string {
+	guards := sampleGuards(&c, func(q *routing.Request, d selection.Result) []*plan.Route {
+		return xslices.Except([]*plan.Route{protectingGuard(&c.RoutesAfter, q, d)}, nil)
+	})
+	return slices.Sorted(maps.Keys(guards))
+}
+
+// sampleGuards returns the ids of some routes that guardsOf returns for the sample requests of another route, by the key of that route.
+func sampleGuards(c *Change, guardsOf func(*routing.Request, selection.Result) []*plan.Route) map[string][]string {
 	guards := map[string][]string{}
-	s := newSampler(&c)
+	s := newSampler(c)
 	s.work = math.MaxInt
 	if !c.RoutesAfter.Protections.Any() {
 		return nil
@@ -216,8 +232,8 @@ func Guards(c Change) map[string][]string {
 			if len(guards[r.Key]) >= maxGuards {
 				break
 			}
-			for _, d := range s.requestsFor(r, near) {
-				for guard := range d.Guards() {
+			for q, d := range s.requestsFor(r, near) {
+				for _, guard := range guardsOf(q, d) {
 					if guard.Key != r.Key && !slices.Contains(guards[r.Key], guard.ID) && len(guards[r.Key]) < maxGuards {
 						guards[r.Key] = append(guards[r.Key], guard.ID)
 					}
