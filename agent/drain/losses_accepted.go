@@ -59,5 +59,8 @@ func textsOf(losses []loss) []string {
 func refusalOf(losses []loss, notes []string) string {
 	names := xslices.Map(losses, func(l loss) string { return l.name })
 	slices.Sort(names)
+	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, backendOnHost) }) {
+		notes = append(notes, withdrawBackend)
+	}
 	return strings.Join(append(textsOf(losses), notes...), "; ") + "; if that is intended, add --accept " + strings.Join(slices.Compact(names), " --accept ")
 }
