@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -22,10 +23,12 @@ import (
 func (r *route) chooseCluster(x *exchange.Exchange) bool {
 	id := r.choose(x)
 	if id == "" {
+		why := fmt.Sprintf("Route %s has no valid configuration: %s", r.id, r.planned.Problem)
 		if x.DryRun != nil {
-			errcode.RouteQuarantined.Predict(x, fmt.Sprintf("Route %s has no valid configuration: %s", r.id, r.planned.Problem))
+			errcode.RouteQuarantined.Predict(x, why)
 		}
 		failure.Unavailable(x, errcode.RouteQuarantined, fmt.Sprintf("Route %s has no valid configuration.", r.id))
+		x.Cause = errors.New(why) // for the log and agent tail; clients must not see the configuration
 		return false
 	}
 	x.Cluster = id

@@ -133,6 +133,19 @@ func TestOperatorsSeeWhichRouteProtectsAPath(t *testing.T) {
 	})
 }
 
+func TestConflictOfChecksNamesItsRemedy(t *testing.T) {
+	const remedy = "give these paths a route with a check of its own"
+	s := startProtectedSite(t, "site ALL, KEY, APP\nreports path: /reports, credentials: {basic: true}, APP")
+	s.want("a.test/reports/7=503")
+	testutil.Eventually(t, "tail names the remedy", func() bool {
+		recent, _ := s.Gateway.Tail(tail.Request{Limit: tail.MaxLimit})
+		return slices.ContainsFunc(recent.Requests, func(r *tail.Record) bool { return strings.Contains(r.Cause, remedy) })
+	})
+
+	s.Txn(s.writes("below path: '/reports/{id}/{**rest}', KEY, APP")...)
+	s.want("a.test/reports/7=401")
+}
+
 // Each case makes the writes that the remedy names, and then repeats the refused one.
 func TestRemediesOfRefusedWrites(t *testing.T) {
 	const (
