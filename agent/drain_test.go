@@ -110,6 +110,7 @@ func TestDrainRefusesWhatTheClusterNeeds(t *testing.T) {
 }
 
 func TestAcceptWaivesOnlyItsOwnRefusal(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	nodes := readyVoters(t)
 	announceAt(t, nodes[0], "solo", backend(t, "solo"), nodes)
@@ -131,6 +132,7 @@ func TestAcceptWaivesOnlyItsOwnRefusal(t *testing.T) {
 
 // A program that stops in a deploy usually closes its WebSockets without a close frame. That of a crash must not look clean.
 func TestDeployEndsWebSocketsWithACloseFrame(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	for isDeploy, want := range map[bool]string{true: closeFrame, false: ""} {
 		stop := make(chan struct{})
@@ -164,6 +166,7 @@ func TestDeployEndsWebSocketsWithACloseFrame(t *testing.T) {
 }
 
 func TestDrainOutlastsARestartAndGivesWayIfTheOthersAreGone(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	nodes := readyVoters(t)
 	n, other := nodes[0], nodes[1]
@@ -196,6 +199,7 @@ func TestDrainOutlastsARestartAndGivesWayIfTheOthersAreGone(t *testing.T) {
 }
 
 func TestDrainedInstanceServesWhileItsServiceHasNoOther(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	nodes := readyVoters(t)
 	awaitAnswer := func(name string) {

@@ -83,6 +83,7 @@ func TestFields(t *testing.T) {
 
 // Each command is found by its summary, and by the words of its name in reverse order.
 func TestSearchFindsEachCommand(t *testing.T) {
+	testutil.Extended(t)
 	queries := map[string]string{"revoke token": "token revoke", "remove node": "leave", "backup": "snapshot save"}
 	for _, row := range command.CommandRows(tree(), nil) {
 		summary, _, _ := strings.Cut(row[1], ";")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"grapevine/cli/internal/command"
+	"grapevine/internal/testing/testutil"
 )
 
 // suggested matches a hint that suggests a command. Other hints are plain text.
@@ -29,6 +30,7 @@ var unending = []string{"run", "proxy", "announce", "config watch", "tail"}
 
 // If a command fails and suggests another command, that command must succeed.
 func TestHintsAreAccepted(t *testing.T) {
+	testutil.Extended(t)
 	t.Chdir(t.TempDir())
 	n := startNode(t)
 	failed := 0

@@ -10,6 +10,7 @@ import (
 	"grapevine/agent/membership"
 	"grapevine/agent/snapshot"
 	"grapevine/gateway/spec"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )
@@ -141,6 +142,7 @@ func TestRollbackOverManyRevisions(t *testing.T) {
 }
 
 func TestRollbackRestoresWhatOneRequestHasDeleted(t *testing.T) {
+	testutil.Extended(t)
 	n := startNode(t)
 	n.fill("gateway/routes/r%d", `{"path":"/%d","respond":{}}`, 5100)
 	before, hash := n.store.View().Rev(), n.gateway.Table().Hash()

@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/operation"
 	"grapevine/gateway"
 	"grapevine/gateway/rollout/unfinished"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -116,6 +117,7 @@ func TestInterruptedRestorationOpensNothing(t *testing.T) {
 }
 
 func TestRollbackTakesBackAnInterruptedOne(t *testing.T) {
+	testutil.Extended(t)
 	n, _, rev := interrupt(t, "undo", false)
 	want[api.Restored](t, n.socket.do("POST", "/v1/rollback?timeout=5m&to="+rev.String(), ""), 200)
 	if got := statuses(n.startedOn(withoutHistory{n.store})); got != "[401 200]" {

@@ -14,6 +14,7 @@ import (
 	"grapevine/agent/operation"
 	"grapevine/gateway/auth/block"
 	"grapevine/gateway/auth/revocation"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
 )
@@ -73,6 +74,7 @@ func (f *failingOnce) Propose(ctx context.Context, t kv.Txn) (kv.Result, error) 
 // A snapshot that exceeds a transaction is written in an order that keeps references valid. After a failure, the same
 // request continues it.
 func TestRestoreOfALargeSnapshot(t *testing.T) {
+	testutil.Extended(t)
 	old := startNode(t)
 	fresh := startNode(t, func(s *setup) { s.around = func(l api.Log) api.Log { return &failingOnce{Log: l} } })
 	empty := old.socket.do("GET", "/v1/snapshot", "").body

@@ -15,6 +15,7 @@ import (
 
 	"grapevine/gateway/exchange"
 	"grapevine/gateway/http1"
+	"grapevine/internal/testing/testutil"
 )
 
 // An empty line may precede a request (RFC 9112 §2.2), and old clients send one after a body. If no request
@@ -177,6 +178,7 @@ func (b *measured) Read(p []byte) (int, error) {
 // A client is disconnected if it receives less than writePiece within the timeout. This also applies while the
 // kernel copies the body and some bytes arrive.
 func TestSplicedBodyClientReadsTooSlowly(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel() // it waits for three timeouts
 	address, ended, body := spliceServer(t, 100<<20, 0, 0)
 	small := net.Dialer{Control: func(_, _ string, raw syscall.RawConn) (err error) {

@@ -72,6 +72,7 @@ func TestRepeatsInLoop(t *testing.T) {
 }
 
 func TestWaitsForResponsesInLoopEnd(t *testing.T) {
+	testutil.Extended(t)
 	for _, timeout := range []string{"50ms", "5s"} { // enforced by a timer, and by the sweeper
 		t.Run(timeout, func(t *testing.T) {
 			c := newLoopProxy(t, loopOptions{special: (*visit).untilClosed}).joined()

@@ -98,6 +98,7 @@ func TestSplicedBody(t *testing.T) {
 
 // The write timeout is not exceeded if the source is slow, because the client can't receive what was not sent.
 func TestSplicedBodySlowSource(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel() // it takes longer than the timeout
 	const size = 3 << 20
 	address, ended, _ := spliceServer(t, size, 0, time.Second)
@@ -126,6 +127,7 @@ func TestSplicedBodyCutOff(t *testing.T) {
 }
 
 func TestSplicedBodyClientReadsNothing(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel() // it waits for two timeouts
 	address, ended, _ := spliceServer(t, 100<<20, 0, 0)
 	c := dial(t, address)

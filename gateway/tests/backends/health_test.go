@@ -42,7 +42,7 @@ func TestEjection(t *testing.T) {
 			f := gatewaytest.Start(t, "")
 			bad, good := gatewaytest.NewCheckedBackend(t, "bad"), gatewaytest.NewCheckedBackend(t, "good")
 			cluster := `{"destinations":{"a":"` + bad.URL + `","b":"` + good.URL + `"}%s}`
-			f.Put("gateway/clusters/c", fmt.Sprintf(cluster, ""))
+			f.Put("gateway/clusters/c", fmt.Sprintf(cluster, `,"loadBalancing":"roundRobin"`)) // auto would send it hardly any request
 			f.Put("gateway/routes/r", `{"path":"/r","cluster":"c"}`)
 			f.Put("gateway/routes/alone", gatewaytest.Route("/alone", bad.URL))
 			bad.Status.Store(status)
