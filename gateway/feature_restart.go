@@ -84,7 +84,7 @@ func (r forRestart) Obey(o restart.Orders, abort restart.Abort) restart.Report {
 	}
 	for _, instance := range o.Draining {
 		report.Instances[instance] = r.drain(kv.Key(instance))
-		if g.hasWrites(kv.Key(instance)) {
+		if g.isBusy(kv.Key(instance)) {
 			report.Busy = append(report.Busy, instance)
 		}
 	}

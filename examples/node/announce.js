@@ -108,7 +108,7 @@ class Announcement {
   }
 
   // drain resolves when the gateways send no more requests, and have none in progress and no open connection, or after
-  // the timeout in ms, which unanswered writes prolong. The value is the response of the agent.
+  // the timeout in ms, which writes and downloads prolong. The value is the response of the agent.
   async drain(timeout = 5000) {
     if (!this.known) return { confirmed: 0, of: 0, stragglers: [] } // no agent has the instance
     this.instance.status = 'draining' // in case the agent restarts now

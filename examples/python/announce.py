@@ -94,7 +94,7 @@ class Announcement:
     def drain(self, timeout=5.0):
         """Waits until the gateways send no more requests, and have none in progress and no open connection.
 
-        Says whether all have confirmed that in time. Unanswered writes prolong the timeout. Afterwards the process may end.
+        Says whether all have confirmed that in time. Writes and downloads prolong the timeout. Afterwards the process may end.
         """
         if not self._known:
             return True

@@ -2,7 +2,7 @@
 # Announces a service while this script runs. The service needs no changes. SIGTERM drains it first.
 # Needs curl.
 #
-#   announce.sh warehouse.json        AGENT_SOCKET (/run/grapevine/agent.sock), DRAIN (5s, and longer for writes)
+#   announce.sh warehouse.json        AGENT_SOCKET (/run/grapevine/agent.sock), DRAIN (5s, and longer for writes and downloads)
 #
 # The file is the body of POST /v1/announce. Give it an instanceId, so that it is the same instance after a restart of
 # the agent.

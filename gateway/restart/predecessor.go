@@ -252,7 +252,7 @@ func (p *Predecessor) Destinations() map[string]map[string]int64 {
 	return report.Destinations
 }
 
-// Drain stops the use of an instance, and counts the exchanges with it like InFlight. busy means that one is an unanswered write.
+// Drain stops the use of an instance, and counts the exchanges with it like InFlight. busy is as for gateway.ErrBusy.
 func (p *Predecessor) Drain(instance string) (open int64, busy bool) {
 	if p.isGone() {
 		return 0, false

@@ -85,17 +85,17 @@ func (r *Registry) InFlightAtFormer(instance kv.Key, live *Cluster) (n int64) {
 	return n
 }
 
-// HasWrites reports whether an instance owes the response to a request that can't be repeated, such as a POST. live is its
+// IsBusy reports whether a present or former load of an instance is busy, see balance.Load.IsBusy. live is the instance's
 // destination in the live table, or nil.
-func (r *Registry) HasWrites(instance kv.Key, live *Destination) bool {
+func (r *Registry) IsBusy(instance kv.Key, live *Destination) bool {
 	r.unlisted.mu.Lock()
 	defer r.unlisted.mu.Unlock()
 	for load, of := range r.unlisted.loads {
-		if of.instance != nil && of.instance.Key == instance && load.Writes.Load() > 0 {
+		if of.instance != nil && of.instance.Key == instance && load.IsBusy() {
 			return true
 		}
 	}
-	return live != nil && live.load.Writes.Load() > 0
+	return live != nil && live.load.IsBusy()
 }
 
 // hasLoad reports whether one of the destinations has taken over a load. c may be nil.

@@ -34,7 +34,7 @@ type Beaten struct {
 // LeaseOperations returns the API's operations for announcing an instance and for using its lease.
 func LeaseOperations(h *Handler) []operation.Operation {
 	noSuchLease := operation.Fails(404, "not_found: there is no such lease, or it has ended")
-	drainTimeout := operation.Param{Name: "timeout", Text: "how long to wait for the gateways, at most 10m; by default 5s, and longer while a write, such as a POST, is unanswered"}
+	drainTimeout := operation.Param{Name: "timeout", Text: "how long to wait for the gateways, at most 10m; by default 5s, and longer while a write, such as a POST, is unanswered, or a download makes progress"}
 	return []operation.Operation{
 		{
 			Endpoint: endpoint.Announce, Serve: h.announce, Endless: true,

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -179,6 +180,45 @@ func TestDrainReportsAnUnansweredWrite(t *testing.T) {
 			waiting.Wait()
 			if err := drained(a, t.Context(), "r/slow"); err != nil {
 				t.Error(err)
+			}
+		})
+	}
+}
+
+func TestDrainReportsAResponseThatMakesProgress(t *testing.T) {
+	for name, row := range map[string]struct {
+		method, field, value, firstPart string
+		busy                            bool
+	}{
+		"a download":                {"GET", "Content-Length", "8000000", "part", true},
+		"a streamed export":         {"GET", "Content-Type", "text/csv", "part", true},
+		"events in answer to POST":  {"POST", "Content-Type", "text/event-stream", "data: 1\n\n", true},
+		"a subscription":            {"GET", "Content-Type", "text/event-stream", "data: 1\n\n", false},
+		"a long poll with its head": {"GET", "Content-Type", "application/json", "", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := gatewaytest.AnnounceTo(t, gatewaytest.Start(t, ""))
+			a.Announce("r/slow", "/r", gatewaytest.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+				w.Header().Set(row.field, row.value)
+				io.WriteString(w, row.firstPart)
+				w.(http.Flusher).Flush()
+				<-r.Context().Done()
+			}))
+			request, _ := http.NewRequestWithContext(t.Context(), row.method, "http://"+a.Address+"/r", nil)
+			response, err := http.DefaultClient.Do(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer response.Body.Close()
+			if _, err := io.ReadFull(response.Body, make([]byte, len(row.firstPart))); err != nil {
+				t.Fatal(err)
+			}
+			drain(a, "r/slow")
+
+			ended, cancel := context.WithCancel(t.Context())
+			cancel()
+			if err := drained(a, ended, "r/slow"); err == nil || errors.Is(err, gateway.ErrBusy) != row.busy {
+				t.Errorf("got %v, want an error that is ErrBusy: %t", err, row.busy)
 			}
 		})
 	}

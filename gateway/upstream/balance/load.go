@@ -12,6 +12,8 @@ type Load struct {
 	n atomic.Int64
 	// Writes counts the requests in flight that have no response yet, and can't be repeated. The balancers don't use it.
 	Writes atomic.Int32
+	// Transfers has the responses that a stop of the destination would cut off. The balancers don't use it.
+	Transfers Transfers
 	// NonReads counts the requests and streams in flight other than reads, until their end. The balancers don't use it either.
 	NonReads     atomic.Int32
 	responseTime responseTime
@@ -40,6 +42,10 @@ func (l *Load) End() { l.n.Add(-1) }
 
 // Now returns the number of requests in flight.
 func (l *Load) Now() int64 { return l.n.Load() }
+
+// IsBusy reports whether a stop of the destination would break a request that is expected to end: an unanswered write, or a transfer
+// that makes progress.
+func (l *Load) IsBusy() bool { return l.Writes.Load() > 0 || l.Transfers.Advance() }
 
 func (l *Load) hasRecord() bool { return l.record.Load() != nil }
 
