@@ -54,7 +54,7 @@ func (l *Lease) noteFailedTrial(why string) {
 		return
 	}
 	l.failedTrial = true
-	o.OnCrash(Crash{Route: a.Route, Instance: a.ID, Address: a.Instance.Address, FailedTrial: escape.Cut(why, maxTrialReason)})
+	o.OnCrash(Crash{Route: a.Route, Instance: a.ID, Address: a.Instance.Address, Started: l.sentStart.Time, FailedTrial: escape.Cut(why, maxTrialReason)})
 }
 
 // placeholderLag is how much later than its instance a placeholder may begin. A client sends both at once if the instance is ready.

@@ -51,7 +51,7 @@ type crash struct {
 	inMaintenance bool
 }
 
-// isUnexpected reports whether the crash counts for alarms. Whoever has started an instance that fails its trial is told at once.
+// isUnexpected reports whether the crash counts for the alarm about repeated crashes. A failed trial is a failed start instead.
 func (c crash) isUnexpected() bool { return !c.inMaintenance && c.FailedTrial == "" }
 
 // New returns an empty list, with the missing instances that the node knew of before its start.
@@ -69,7 +69,7 @@ func (c *Crashes) Add(what announcing.Crash) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if added.isUnexpected() {
+	if !added.inMaintenance {
 		c.addGap(what)
 	}
 	if what.Starting {

@@ -28,6 +28,8 @@ type gap struct {
 	Last  announcing.Crash `json:"last"`
 	At    time.Time        `json:"at"` // of Last, by the cluster's time
 	Count int              `json:"count"`
+	// Trial is how long Last had run when it failed its trial, or 0. The next instance fills the gap only when it has outlasted that.
+	Trial time.Duration `json:"trial,omitempty"`
 
 	filledSince time.Time // zero unless other instances fill it now
 }
@@ -44,8 +46,13 @@ func (c *Crashes) loadGaps() {
 // addGap records a crash or a failed start. The caller holds mu.
 func (c *Crashes) addGap(what announcing.Crash) {
 	c.closeGaps()
-	name := fmt.Sprintf("%s%s/%t", localGaps, what.Route, what.Starting)
 	added := &gap{Last: what, At: c.node.Clock.Now(), Count: 1}
+	if what.FailedTrial != "" {
+		added.Trial = time.Since(what.Started)
+		added.Last.Starting = true
+		added.Last.Started = time.Now() // so that only later instances replace it
+	}
+	name := fmt.Sprintf("%s%s/%t", localGaps, what.Route, added.Last.Starting)
 	if before := c.gaps[name]; before != nil {
 		added.Last.Instances = max(what.Instances, before.Last.Instances)
 		added.Count += before.Count
@@ -66,7 +73,8 @@ func (c *Crashes) closeGaps() {
 		} else if g.filledSince.IsZero() {
 			g.filledSince = now
 		}
-		isFilled := !g.filledSince.IsZero() && (g.Last.Starting || g.Last.Returned(view) || now.Sub(g.filledSince) >= filledFor)
+		isFilledAtOnce := g.Trial == 0 && (g.Last.Starting || g.Last.Returned(view))
+		isFilled := !g.filledSince.IsZero() && (isFilledAtOnce || now.Sub(g.filledSince)-filledFor >= g.Trial)
 		if isFilled || now.Sub(g.At) > missingFor || c.IsDismissed(g.Last.Route, g.At) {
 			delete(c.gaps, name)
 			_ = service.Locals{Store: c.node.Store}.DeleteLocal(name) // as in addGap

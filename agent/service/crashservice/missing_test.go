@@ -93,3 +93,34 @@ func TestOverlapOfADeployReplacesNoInstance(t *testing.T) {
 		wantMissing(t, c, "after the clean stop of a replacement")
 	})
 }
+
+func TestFailingTrialsAreAnAlarmUntilAnInstanceStays(t *testing.T) {
+	simulate(t, func(t *testing.T, c *Crashes) {
+		own, err := c.node.Store.Own("self")
+		if err == nil {
+			_, err = own.Begin(0)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		const trial = 40 * time.Second
+		runTrial := func() (started time.Time) {
+			started = time.Now()
+			value := `{"path":"/shop","address":"http://10.0.0.5:80","startedAt":"` + started.Format(time.RFC3339) + `"}`
+			if err := own.Put("gateway/instances/shop/a", []byte(value)); err != nil {
+				t.Fatal(err)
+			}
+			c.Alarms()
+			time.Sleep(trial)
+			return started
+		}
+		c.Add(announcing.Crash{Route: "shop", Instance: "a", Started: runTrial(), FailedTrial: "it answers 500"})
+		wantMissing(t, c, "after one trial")
+		c.Add(announcing.Crash{Route: "shop", Instance: "a", Started: runTrial(), FailedTrial: "it answers 500"})
+		wantMissing(t, c, "after two trials", "last 2 starts of service shop")
+		runTrial()
+		wantMissing(t, c, "at the end of the next trial", "last 2 starts of service shop")
+		time.Sleep(filledFor)
+		wantMissing(t, c, "when that instance has stayed")
+	})
+}
