@@ -2,6 +2,7 @@ package agent_test
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -275,4 +276,83 @@ func TestDrainEndsSubscriptionsAndWaitsForRequestsInEachProtocol(t *testing.T) {
 		check()
 	}
 	testutil.Contains(t, strings.Join(awaitDrain(n, isDone).Unmoved, "\n"), "no other node is ready")
+}
+
+func leave(n *agenttest.Node, query string, accept ...string) error {
+	_, err := n.Call(http.MethodPost, "/v1/leave"+query, map[string]any{"accept": accept}, nil)
+	return err
+}
+
+// startApplicationHost returns a gateway, and a node without one.
+func startApplicationHost(t *testing.T) (gateway, host *agenttest.Node) {
+	gateway = agenttest.Start(t, 1)[0]
+	config := agenttest.Config(t, 2)
+	config.Join = []string{gateway.Token("edge")}
+	config.NoGateway, config.HTTP = true, ""
+	host = agenttest.Run(t, config)
+	awaitReady(host)
+	return gateway, host
+}
+
+func wantUndrained(t *testing.T, n *agenttest.Node, when string) {
+	t.Helper()
+	var state api.DrainState
+	if n.MustCall(http.MethodGet, "/v1/drain", nil, &state); !state.Since.IsZero() {
+		t.Errorf("%s: the node is drained: %+v", when, state)
+	}
+}
+
+func TestLeaveIsRefusedLikeADrain(t *testing.T) {
+	t.Parallel()
+	gateway, host := startApplicationHost(t)
+	announceAt(t, host, "solo", backend(t, "solo"), []*agenttest.Node{gateway})
+	_, err := host.Call(http.MethodPost, "/v1/leave", "{}", nil)
+	testutil.ErrorContains(t, err, "--accept last_instance:solo")
+	wantUndrained(t, host, "after a refusal")
+	if err := leave(host, "", "last_instance:solo"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestLeaveWaitsForRequests(t *testing.T) {
+	t.Parallel()
+	gateway, host := startApplicationHost(t)
+	arrived := make(chan struct{})
+	slow := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/slow" {
+			close(arrived)
+			<-r.Context().Done()
+		}
+	}))
+	t.Cleanup(slow.Close)
+	announceAt(t, host, "solo", slow.URL, []*agenttest.Node{gateway})
+	ctx, hangUp := context.WithCancel(t.Context())
+	defer hangUp()
+	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+gateway.Addresses()["http"]+"/slow", nil)
+	go agenttest.Client.Do(request)
+	<-arrived
+
+	left := make(chan error, 1)
+	go func() { left <- leave(host, "", "last_instance:solo") }()
+	awaitDrain(host, func(s api.DrainState) bool { return s.WaitsFor != "" })
+	host.MustCall(http.MethodPost, "/v1/undrain", "{}", nil)
+	testutil.ErrorContains(t, <-left, "the node stays in its cluster")
+
+	if err := leave(host, "?timeout=100ms", "last_instance:solo"); err == nil {
+		t.Fatal("the node has left with a request in flight")
+	}
+	wantUndrained(t, host, "after a timeout")
+}
+
+func TestDrainedNodeLeavesAndReturnsUndrained(t *testing.T) {
+	t.Parallel()
+	gateway, host := startApplicationHost(t)
+	announceAt(t, host, "solo", backend(t, "solo"), []*agenttest.Node{gateway})
+	if refusal := drain(host, false, "last_instance:solo"); refusal != "" {
+		t.Fatal(refusal)
+	}
+	host.MustCall(http.MethodPost, "/v1/leave", "{}", nil)
+	host.Stop()
+	host.Config.Join = []string{gateway.Token("edge")}
+	wantUndrained(t, host.Again(), "after its return")
 }

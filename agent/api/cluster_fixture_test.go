@@ -131,6 +131,8 @@ func (t *trio) Join(ctx context.Context, addresses []string) error {
 	return t.call(ctx, "join %s", addresses)
 }
 
+func (t *trio) CheckLeave() error { return nil }
+
 func (t *trio) Leave(ctx context.Context) error { return t.call(ctx, "leave") }
 
 func (t *trio) RemoveMember(ctx context.Context, node string, revoke bool) ([]string, error) {

@@ -110,12 +110,12 @@ func contracts() map[string]contract {
 		"restart 409": restartsWith("{}", &restart.Error{Kind: restart.Busy, Text: "the node is stopping"}),
 		"restart 422": restartsWith("{}", &restart.Error{Kind: restart.CheckFailed, Text: "the check has failed"}),
 
-		"drainNode 200":   request("POST", "/v1/drain", `{"force":true}`).with(lastNode),
+		"drainNode 200":   request("POST", "/v1/drain", `{"force":true}`),
 		"drainNode 400":   request("POST", "/v1/drain", `{"force":1}`),
-		"drainNode 409":   request("POST", "/v1/drain", "{}").with(lastNode),
-		"undrainNode 200": request("POST", "/v1/undrain", "{}").with(lastNode),
+		"drainNode 409":   request("POST", "/v1/drain", "{}"),
+		"undrainNode 200": request("POST", "/v1/undrain", "{}"),
 		"undrainNode 400": request("POST", "/v1/undrain", `{"x":1}`),
-		"showDrain 200":   request("GET", "/v1/drain", "").with(lastNode),
+		"showDrain 200":   request("GET", "/v1/drain", ""),
 
 		"reload 200": request("POST", "/v1/reload", "{}"),
 		"reload 400": request("POST", "/v1/reload", `{"x":1}`),

@@ -11,8 +11,6 @@ import (
 // neededNode is a Drainer that needs force.
 type neededNode struct{}
 
-func lastNode(s *setup) { s.Drainer = neededNode{} }
-
 func (neededNode) Drain(_ context.Context, r api.DrainRequest) error {
 	if r.Force {
 		return nil
@@ -24,4 +22,8 @@ func (neededNode) Undrain(context.Context) error { return nil }
 
 func (neededNode) State(context.Context, string) api.DrainState {
 	return api.DrainState{Since: time.Now(), Done: true, Unmoved: []string{"no other node is ready"}}
+}
+
+func (neededNode) DrainAndLeave(ctx context.Context, _ []string, leave func(context.Context) error) error {
+	return leave(ctx)
 }

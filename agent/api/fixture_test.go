@@ -79,6 +79,7 @@ func startNode(t *testing.T, changes ...func(*setup)) *node {
 	s.Node = func() api.Node {
 		return api.Node{ID: nodeID, Name: "test", Version: "0", Listeners: map[string]string{}}
 	}
+	s.Drainer = neededNode{}
 	s.Reload = func() error { return nil }
 	s.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "up 1\n") })
 	for _, change := range changes {

@@ -12,6 +12,7 @@ import (
 // Handler serves the operations on a cluster's members.
 type Handler struct {
 	Cluster Cluster
+	Drainer Drainer
 	// Alone means that the node is in no cluster. Cluster then has only this node, and refuses all changes.
 	Alone bool
 }
@@ -40,10 +41,11 @@ func memberOperations(h *Handler) []operation.Operation {
 		},
 		{
 			Endpoint: endpoint.Leave, Serve: operation.WithOptional(h.leave),
-			Summary:   "Take this node out of the cluster",
-			Text:      "A voter hands over its vote first. Afterwards the agent stops.",
-			Params:    operation.OnlyTimeout,
-			Body:      operation.SmallBody(operation.Nothing{}),
+			Summary: "Take this node out of the cluster",
+			Text: "The node is first drained, with the refusals of POST /v1/drain, and a voter hands over its vote. Afterwards the agent stops. " +
+				"If the node can't leave, it is drained only if it was before.",
+			Params:    []operation.Param{{Name: "timeout", Text: "how long the request may take, including the drain; 5m by default, at most 10m"}},
+			Body:      operation.SmallBody(Leaving{}),
 			Responses: operation.ChangeResponses(Gone{}, "the node has left, and its agent stops"),
 		},
 		{
