@@ -303,6 +303,7 @@ func wantUndrained(t *testing.T, n *agenttest.Node, when string) {
 }
 
 func TestLeaveIsRefusedLikeADrain(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	gateway, host := startApplicationHost(t)
 	announceAt(t, host, "solo", backend(t, "solo"), []*agenttest.Node{gateway})
@@ -315,6 +316,7 @@ func TestLeaveIsRefusedLikeADrain(t *testing.T) {
 }
 
 func TestLeaveWaitsForRequests(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	gateway, host := startApplicationHost(t)
 	arrived := make(chan struct{})
@@ -345,6 +347,7 @@ func TestLeaveWaitsForRequests(t *testing.T) {
 }
 
 func TestDrainedNodeLeavesAndReturnsUndrained(t *testing.T) {
+	testutil.Extended(t)
 	t.Parallel()
 	gateway, host := startApplicationHost(t)
 	announceAt(t, host, "solo", backend(t, "solo"), []*agenttest.Node{gateway})

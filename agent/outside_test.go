@@ -58,6 +58,9 @@ func TestNodeThatHasLeftIsUnreadyUntilItJoins(t *testing.T) {
 		{name: "another cluster", adopt: true},
 	} {
 		t.Run(row.name, func(t *testing.T) {
+			if !row.noGateway {
+				testutil.Extended(t) // a gateway's leave gives load balancers five seconds
+			}
 			t.Parallel()
 			founder := agenttest.Start(t, 1)[0]
 			founder.Set("gateway/routes/shop", shopRoute, "all")
@@ -92,6 +95,7 @@ func TestNodeThatHasLeftIsUnreadyUntilItJoins(t *testing.T) {
 }
 
 func TestNodeThatHasLeftIsUnreadyWhileItCannotJoin(t *testing.T) {
+	testutil.Extended(t) // a gateway's leave gives load balancers five seconds
 	founder := agenttest.Start(t, 1)[0]
 	founder.Set("gateway/routes/shop", shopRoute, "all")
 	config := agenttest.Config(t, 2)

@@ -119,6 +119,7 @@ func TestClusterChanges(t *testing.T) {
 		`POST /v1/members/join {"addresses":["10.0.0.3:7946","edge-4:7946"]}`)
 	const left = "edge-1 has left the cluster; its agent stops\nit returns if it starts with --join or AGENT_JOIN, so remove these settings from its host\n"
 	s.check(t, "leave", 0, "", left, `POST /v1/leave {}`)
+	s.check(t, "leave --accept last_instance:shop", 0, "", left, `POST /v1/leave {"accept":["last_instance:shop"]}`)
 	s.check(t, "leave --yes -o name", 0, "edge-1\n", left, `POST /v1/leave {}`)
 	s.check(t, "force-leave edge-3 --yes", 0, "", "edge-3 was removed from the cluster\n", "DELETE /v1/members/edge-3")
 	s.check(t, "force-leave edge/4 --revoke -y", 0, "", "edge/4 was removed from the cluster, its certificate is refused, and the gossip key is being replaced\n"+

@@ -93,6 +93,7 @@ func clusterContracts() map[string]contract {
 		all[name+" 409"] = change.with(clustered(&membership.RefusedError{Reason: "it must not be"}))
 		all[name+" 503"] = change.with(clustered(quorumLost))
 	}
+	all["leave 504"] = request("POST", "/v1/leave?timeout=1ms", `{}`).with(mute) // it has a default limit of its own
 	all["revokeToken 200"] = changes["revokeToken"].with(func(s *setup) {
 		cluster := newTrio()
 		cluster.tokens = []membership.Token{{ID: "x"}}

@@ -24,6 +24,9 @@ func (neededNode) State(context.Context, string) api.DrainState {
 	return api.DrainState{Since: time.Now(), Done: true, Unmoved: []string{"no other node is ready"}}
 }
 
-func (neededNode) DrainAndLeave(ctx context.Context, _ []string, leave func(context.Context) error) error {
+func (neededNode) DrainAndLeave(ctx context.Context, accept []string, leave func(context.Context) error) error {
+	if len(accept) > 0 {
+		return &membership.RefusedError{Reason: "unknown loss " + accept[0]}
+	}
 	return leave(ctx)
 }

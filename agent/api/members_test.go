@@ -81,6 +81,7 @@ func TestInvalidClusterRequests(t *testing.T) {
 		{"POST", "/v1/members/join", `{"nodes":[]}`, 400, "bad_request", "body: "},
 		{"POST", "/v1/members/join", `{`, 400, "bad_request", "body: "},
 		{"POST", "/v1/leave", `{"node":"edge-2"}`, 400, "bad_request", "body: "},
+		{"POST", "/v1/leave", `{"accept":["x"]}`, 409, "refused", "unknown loss x"},
 		{"POST", "/v1/leave?timeout=x", `{}`, 400, "bad_request", `timeout "x": not a duration above zero and up to 10m0s, like 5s`},
 		{"DELETE", "/v1/members/edge-1", "", 409, "refused", `node "edge-1": is this node; to remove it, use agent leave`},
 		{"DELETE", "/v1/members/edge-2", "", 409, "refused", `node "edge-2": is suspect and would rejoin; run agent leave on it, or revoke it`},
