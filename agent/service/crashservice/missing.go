@@ -23,7 +23,7 @@ const (
 	localGaps = "missing-instances/"
 )
 
-// gap is a service's lack of instances, after crashes or after failed starts. Each service has at most one of each kind.
+// gap is a service's lack of instances, after crashes, failed starts or failed trials. Each service has at most one of each kind.
 type gap struct {
 	Last  announcing.Crash `json:"last"`
 	At    time.Time        `json:"at"` // of Last, by the cluster's time
@@ -46,13 +46,14 @@ func (c *Crashes) loadGaps() {
 // addGap records a crash or a failed start. The caller holds mu.
 func (c *Crashes) addGap(what announcing.Crash) {
 	c.closeGaps()
+	name := fmt.Sprintf("%s%s/%t", localGaps, what.Route, what.Starting)
 	added := &gap{Last: what, At: c.node.Clock.Now(), Count: 1}
 	if what.FailedTrial != "" {
+		name += "/trial" // the end of the next start's placeholder must not replace it
 		added.Trial = time.Since(what.Started)
 		added.Last.Starting = true
 		added.Last.Started = time.Now() // so that only later instances replace it
 	}
-	name := fmt.Sprintf("%s%s/%t", localGaps, what.Route, added.Last.Starting)
 	if before := c.gaps[name]; before != nil {
 		added.Last.Instances = max(what.Instances, before.Last.Instances)
 		added.Count += before.Count

@@ -110,6 +110,7 @@ func TestFailingTrialsAreAnAlarmUntilAnInstanceStays(t *testing.T) {
 			if err := own.Put("gateway/instances/shop/a", []byte(value)); err != nil {
 				t.Fatal(err)
 			}
+			c.Add(announcing.Crash{Route: "shop", Starting: true, Started: started}) // its placeholder ends
 			c.Alarms()
 			time.Sleep(trial)
 			return started
