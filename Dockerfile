@@ -6,7 +6,7 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG VERSION=devel TARGETARCH
-RUN GOARCH=$TARGETARCH make build PGO=auto VERSION=$VERSION
+RUN GOARCH=$TARGETARCH make build VERSION=$VERSION
 RUN make notices ARCH=$TARGETARCH
 RUN mkdir /data
 

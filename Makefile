@@ -9,8 +9,6 @@ PACKAGE_VERSION ?= $(shell packaging/version '$(VERSION)')
 LDFLAGS := -s -w -X grapevine/cli.version=$(VERSION)
 TOOL     = $(GO) tool -modfile=tools/go.mod
 SERVERS  = $(CURDIR)/.tools/servers
-# Releases and comparisons with other proxies set it to auto; see docs/design/layout.md#the-profile.
-PGO     ?= off
 export CGO_ENABLED ?= 0
 export PATH := $(SERVERS)/bin:$(PATH)
 export GRAPEVINE_SLOW := 1
@@ -22,7 +20,7 @@ endif
 
 # See docs/design/layout.md#build-time.
 ifeq ($(findstring -dwarf=false,$(GOFLAGS)),)
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=2GiB'
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=2GiB'
 endif
 
 ifdef SEED
@@ -41,8 +39,8 @@ endif
 help: ## print this list
 	@awk -F':.*## ' '/^##@/ { print substr($$0, 5) } /^[a-z-]+:.*## / { printf "  %-23s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-build: ## build bin/agent and bin/echo; PGO=auto optimizes as for a release
-	$(GO) build -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o bin/agent ./cli/agent
+build: ## build bin/agent and bin/echo
+	$(GO) build -ldflags '$(LDFLAGS)' -o bin/agent ./cli/agent
 	$(GO) build -o bin/echo ./examples/echo
 
 run: build ## start one node with three backends: proxy :8080, API 127.0.0.1:8500
@@ -272,7 +270,6 @@ BENCH_CLUSTER = $(GO) run ./bench/cluster -agent bin/agent $(BENCH_FLAGS)
 # This base never changes, so that small losses can't add up.
 BENCH_BASE = 71d475a0
 
-bench-peers bench-faults bench-kubernetes: PGO = auto
 bench-peers bench-faults: export PATH := $(CURDIR)/.tools/peers/bin:$(PATH)
 bench-kubernetes: export PATH := $(SERVERS)/bin:$(CURDIR)/.tools/peers/bin:$(PATH)
 
@@ -286,15 +283,6 @@ bench-peers: build peers ## compare with other proxies; SWEEPS=16 DURATION=400ms
 	$(GO) build -o bin/bench ./bench
 	bin/bench $(BENCH_FLAGS)
 
-# The other rows show what the profile gains for traffic that it has not seen.
-PROFILED = ^(http1|http1/new|http2/post|backend/https|announced|token|features|file|cache|events|websocket)$$
-
-profile: build ## record cli/agent/default.pgo, with which releases are built
-	$(GO) build -o bin/bench ./bench
-	bin/bench -work '$(PROFILED)' -profile cli/agent/default.pgo
-
-# A new profile could hide a loss.
-bench-release: override PGO = off
 bench-release: build ## compare with earlier releases; SWEEPS= DURATION= WORK=
 	$(GO) build -o bin/bench ./bench
 	@$(MAKE) -j1 -k instruction-budgets against-$(LAST_RELEASE) against-$(BENCH_BASE)
@@ -305,7 +293,7 @@ instruction-budgets:
 against-%:
 	rm -rf .tools/source
 	git archive --prefix=.tools/source/ $* | tar -x
-	$(GO) -C .tools/source build -pgo=off -ldflags '$(LDFLAGS) -X grapevine/cli.version=$*' -o '$(CURDIR)/bin/agent-before' ./cli/agent
+	$(GO) -C .tools/source build -ldflags '$(LDFLAGS) -X grapevine/cli.version=$*' -o '$(CURDIR)/bin/agent-before' ./cli/agent
 	rm -rf .tools/source
 	bin/bench -before bin/agent-before -no-losses -peers grapevine,before -work '^(http[12s]|announced|backend|two|token|features|routes|file|cache)' $(BENCH_FLAGS)
 

@@ -8,7 +8,6 @@
 //	go run ./bench -before old/agent            also compare with another build
 //	go run ./bench -smoke -sweeps 1             test that the benchmark works, even on a busy machine
 //	go run ./bench -update                      also write the figures of docs/performance.md and README.md
-//	make profile                                record the profile with which releases are built
 //	go run ./bench -from bench/results/X/runs.jsonl -update    write the tables and the chart of an earlier run
 //
 // docs/performance.md explains the figures.
@@ -67,9 +66,6 @@ func bench(args []string, stdout, stderr io.Writer) error {
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
-	if o.profile != "" {
-		return recordProfile(ctx, o, stderr)
-	}
 	found, err := measureAll(ctx, o, stderr)
 	o.update = o.update && err == nil // an incomplete run is printed, but does not update the page
 	if len(found.rows) > 0 {
@@ -135,7 +131,6 @@ type options struct {
 	work     string
 	results  string
 	from     string
-	profile  string
 	update   bool
 	page     string
 	command  string
@@ -155,7 +150,6 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&o.work, "work", "", "run only the measurements whose name matches a regular `expression`")
 	flags.StringVar(&o.results, "results", "bench/results", "store the raw results below `folder`")
 	flags.StringVar(&o.from, "from", "", "don't measure; create the tables from the raw results in `file`")
-	flags.StringVar(&o.profile, "profile", "", "don't measure; write a CPU profile of the gateway under the loads of -work to `file`")
 	flags.BoolVar(&o.update, "update", false, "replace the tables in the file of -page, its chart, and the figures in the README of the folder above")
 	flags.StringVar(&o.page, "page", "docs/performance.md", "`file` that -update changes")
 	if err := flags.Parse(args); err != nil {
@@ -210,7 +204,7 @@ func measureAll(ctx context.Context, o options, progress io.Writer) (run, error)
 	defer file.Close()
 	p.results = json.NewEncoder(file)
 	fmt.Fprintf(progress, "raw results: %s\n", file.Name())
-	err = p.eachGroup(ctx, p.measure)
+	err = p.measure(ctx)
 	p.run.End = time.Now()
 	return p.run, errors.Join(err, p.results.Encode(p.run))
 }

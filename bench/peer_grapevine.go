@@ -118,15 +118,6 @@ func changeGateway(ctx context.Context, _ *process, s setup) error {
 
 // call calls the API of the measured node, and decodes the response into result.
 func (s setup) call(ctx context.Context, method, path, body string, result any) error {
-	said, err := s.fetch(ctx, method, path, body)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(said, result)
-}
-
-// fetch is like call, but returns the body of the response.
-func (s setup) fetch(ctx context.Context, method, path, body string) ([]byte, error) {
 	client := &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -135,20 +126,20 @@ func (s setup) fetch(ctx context.Context, method, path, body string) ([]byte, er
 	}}
 	request, err := http.NewRequestWithContext(ctx, method, "http://agent"+path, strings.NewReader(body))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	request.Header.Set("Content-Type", "application/json")
 	response, err := client.Do(request)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer response.Body.Close()
 	said, err := io.ReadAll(response.Body)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if response.StatusCode/100 != 2 {
-		return nil, fmt.Errorf("%s %s: status %d: %s", method, path, response.StatusCode, said)
+		return fmt.Errorf("%s %s: status %d: %s", method, path, response.StatusCode, said)
 	}
-	return said, nil
+	return json.Unmarshal(said, result)
 }

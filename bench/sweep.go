@@ -50,8 +50,7 @@ type running struct {
 // maxTries is how often a group of works is measured at most, if other programs disturb it or a measurement fails.
 const maxTries = 3
 
-// eachGroup starts the servers that all works share, and calls a function for each group of works.
-func (p *plan) eachGroup(ctx context.Context, do func(context.Context, []work) error) (err error) {
+func (p *plan) measure(ctx context.Context) (err error) {
 	if p.issuer, err = startIssuer(p.dir); err != nil {
 		return err
 	}
@@ -70,7 +69,7 @@ func (p *plan) eachGroup(ctx context.Context, do func(context.Context, []work) e
 		for same < len(p.work) && p.work[0].service != "" && p.work[same].service != "" {
 			same++
 		}
-		if err := do(ctx, p.work[:same]); err != nil {
+		if err := p.timeOrCount(ctx, p.work[:same]); err != nil {
 			return err
 		}
 		p.work = p.work[same:]
@@ -78,8 +77,8 @@ func (p *plan) eachGroup(ctx context.Context, do func(context.Context, []work) e
 	return ctx.Err()
 }
 
-// measure measures the time of a group of works, or their instructions, or both.
-func (p *plan) measure(ctx context.Context, group []work) error {
+// timeOrCount measures the time of a group of works, or their instructions, or both.
+func (p *plan) timeOrCount(ctx context.Context, group []work) error {
 	w := group[0]
 	if w.kind == instructions {
 		return p.checkBudget(ctx, w)

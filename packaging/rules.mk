@@ -23,7 +23,6 @@ SHARE = bin/share
 NFPM  = ARCH=$(ARCH) $(TOOL) nfpm package --packager deb --config packaging/nfpm.yaml
 LAST_RELEASE = 30d60375
 
-share: PGO = auto
 share: build notices ## build what make install copies
 	@rm -rf $(SHARE) && mkdir -p $(SHARE)/man/man1 $(SHARE)/bash-completion/completions $(SHARE)/zsh/site-functions $(SHARE)/fish/vendor_completions.d
 	bin/agent __man >$(SHARE)/man/man1/grapevine.1
@@ -69,7 +68,7 @@ uninstall: ## undo make install
 
 deb: share ## build the Debian package in bin; ARCH=
 	@rm -rf bin/deb bin/grapevine_*.deb && mkdir -p bin/deb
-	GOARCH=$(ARCH) $(GO) build -pgo=auto -trimpath -ldflags '$(LDFLAGS)' -o bin/deb/grapevine ./cli/agent
+	GOARCH=$(ARCH) $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/deb/grapevine ./cli/agent
 	gzip -9nc $(SHARE)/man/man1/grapevine.1 >bin/deb/grapevine.1.gz
 	VERSION=$(PACKAGE_VERSION) $(NFPM) --target $(DEB)
 
@@ -143,7 +142,7 @@ publish: registry ## sign, push and create the release; needs gh
 
 # With directories in the archive, tar would change the owner of /usr/local/bin.
 define archive
-	GOOS=$(3) GOARCH=$(1) $(GO) build -pgo=auto -trimpath -ldflags '$(LDFLAGS)' -o bin/dist/program ./cli/agent
+	GOOS=$(3) GOARCH=$(1) $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/dist/program ./cli/agent
 	$(call tree,bin/dist/$(2),bin/dist/program,/usr/local)
 	$(if $(filter darwin,$(3)),rm -r bin/dist/$(2)/bin/grapevine-check bin/dist/$(2)/lib bin/dist/$(2)/share/grapevine/environment bin/dist/$(2)/share/grapevine/needrestart.conf)
 	cd bin/dist && find $(2) ! -type d | LC_ALL=C sort | tar --owner=0 --group=0 --numeric-owner --mtime=@$(SOURCE_DATE_EPOCH) -T - -cf - | gzip -9n >$(2).tar.gz

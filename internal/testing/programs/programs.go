@@ -69,7 +69,7 @@ func build(names []string) error {
 	}
 	// Further flags come only from GOFLAGS, because Go would have to compile all packages again. With
 	// -buildvcs=false, the programs don't print their commit. So tests can compare the output with the documentation.
-	cmd := exec.Command("go", "build", "-pgo=off", "-buildvcs=false", "-ldflags", "-s -w", "-o", built.folder+"/")
+	cmd := exec.Command("go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", built.folder+"/")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	var missing []string
 	for _, name := range names {

@@ -169,7 +169,7 @@ func build(root, commit, dir string) error {
 	}
 	// The source is in another directory each time: without -trimpath, go would compile it again for each clone.
 	// Without optimization, it compiles much faster.
-	if _, err := run(source, "go", "build", "-pgo=off", "-trimpath", "-gcflags=grapevine/...=-N -l -dwarf=false", "-ldflags", "-s -w -X grapevine/cli.version="+commit, "-o", built+"/", "./cli/agent", "./examples/gateway", "./decode"); err != nil {
+	if _, err := run(source, "go", "build", "-trimpath", "-gcflags=grapevine/...=-N -l -dwarf=false", "-ldflags", "-s -w -X grapevine/cli.version="+commit, "-o", built+"/", "./cli/agent", "./examples/gateway", "./decode"); err != nil {
 		return err
 	}
 	return os.Rename(built, dir)
