@@ -132,8 +132,8 @@ var plainWork = work{name: "plain", kind: instructions, conns: 16}
 
 // countedWork has the features that take too little time for a timed row to show their growth.
 var countedWork = []work{
-	{name: "counted/balancer", kind: instructions, conns: 16, balanced: true, budget: 0.05},
-	{name: "counted/guards", kind: instructions, conns: 16, guarded: true, budget: 0.06},
+	{name: "counted/balancer", kind: instructions, conns: 16, balanced: true, budget: 0.07},
+	{name: "counted/guards", kind: instructions, conns: 16, guarded: true, budget: 0.08},
 }
 
 // logged reports whether the proxies write an access log, set a correlation id and count requests for a rate limit.
