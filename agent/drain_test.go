@@ -118,8 +118,8 @@ func TestAcceptWaivesOnlyItsOwnRefusal(t *testing.T) {
 	mustDrain(t, nodes[1], false)
 	testutil.Contains(t, drain(nodes[0], false), "add --accept last_instance:solo --accept quorum_lost")
 	testutil.Contains(t, drain(nodes[0], false, "quorum"), `accept \"quorum\": must be one of`)
-	testutil.Contains(t, drain(nodes[0], false, "quorum_lost", "last_instance:other"), `add --accept last_instance:solo"`)
-	testutil.Contains(t, drain(nodes[0], false, "last_instance:solo"), `add --accept quorum_lost"`)
+	testutil.Contains(t, drain(nodes[0], false, "quorum_lost", "last_instance:other"), `add --accept last_instance:solo (--yes accepts all losses)"`)
+	testutil.Contains(t, drain(nodes[0], false, "last_instance:solo"), `add --accept quorum_lost (--yes accepts all losses)"`)
 
 	nodes[1].MustCall(http.MethodPost, "/v1/undrain", "{}", nil)
 	if refusal := drain(nodes[0], false, "last_instance:solo"); refusal != "" {
