@@ -19,21 +19,32 @@ const guardMark = "!"
 
 // ListedBackends returns the sorted ids of a route's clusters, and the endpoints that operators have listed for them. The addresses
 // of instances don't count, because a service could otherwise close any backend by announcing its address.
-func (p *Plan) ListedBackends(r *Route) (backends []string) {
+func (p *Plan) ListedBackends(r *Route) []string {
+	backends := p.WrittenBackends(r)
 	add := func(id spec.ClusterID) {
-		backends = append(backends, string(id))
 		backends = append(backends, p.Results.Get(ClusterPrefix+string(id)).GetCluster().ListedEndpoints()...)
 	}
+	if r.Spec.Cluster != "" {
+		add(r.Spec.Cluster)
+	}
+	for _, share := range r.Spec.Split {
+		add(share.Cluster)
+	}
+	return xslices.Distinct(backends)
+}
+
+// WrittenBackends is like ListedBackends without the endpoints of clusters, so the result stays the same when these move.
+func (p *Plan) WrittenBackends(r *Route) (backends []string) {
 	for _, address := range r.Spec.Backends {
 		backends = append(backends, Destination{Address: address}.Endpoint())
 	}
 	if r.Spec.Cluster != "" {
-		add(r.Spec.Cluster)
+		backends = append(backends, string(r.Spec.Cluster))
 	} else if len(r.Spec.Backends) > 0 && p.Results.Get(r.Key) != nil && p.Results.Get(r.Key).Replaced == r {
 		backends = append(backends, r.ID) // the instances of the service with its id stand in for them
 	}
 	for _, share := range r.Spec.Split {
-		add(share.Cluster)
+		backends = append(backends, string(share.Cluster))
 	}
 	return xslices.Distinct(backends)
 }

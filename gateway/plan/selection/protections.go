@@ -27,9 +27,9 @@ type Protections struct {
 	unexposed *exposure
 }
 
-// group indexes the routes that have the same backends.
+// group indexes the routes that have the same result of plan.Plan.WrittenBackends.
 type group struct {
-	backends []string
+	backends []string                   // the result of plan.Plan.ListedBackends for each of them
 	members  sortedmap.Map[*protection] // by key
 	onHosts  *routing.Trie              // by their hosts, and the paths that the backends receive
 	// hosted has the guards with hosts, by "SHAPE KEY". anyHost has the first one of each shape without its hosts, so that a thousand
@@ -80,26 +80,26 @@ func (p *protection) Memo() *Memo           { return nil }
 // needsEntry reports whether a route protects or publishes a path, and has something to serve there.
 func needsEntry(all *plan.Plan, r *plan.Route) bool {
 	states := r.Protects() || (r.StatesAccess() && r.Spec.IsEnabled())
-	return states && (r.Spec.Static != nil || len(all.ListedBackends(r)) > 0)
+	return states && (r.Spec.Static != nil || len(all.WrittenBackends(r)) > 0)
 }
 
-// newProtection returns the entry for a route that needs one, and its backends. It returns nil for nil.
-func newProtection(all *plan.Plan, r *plan.Route) (p *protection, backends []string) {
+// newProtection returns the entry for a route that needs one. It returns nil for nil.
+func newProtection(all *plan.Plan, r *plan.Route) *protection {
 	if r == nil {
-		return nil, nil
+		return nil
 	}
-	backends = all.ListedBackends(r)
-	p = &protection{access: accessOf(r), guards: r.Protects(), disabled: !r.Spec.IsEnabled()}
+	backends := all.WrittenBackends(r)
+	p := &protection{access: accessOf(r), guards: r.Protects(), disabled: !r.Spec.IsEnabled()}
 	p.byDefault = p.guards && !p.checks && !p.private
 	p.asSent = r.FoldedRule(false)
 	p.asSent.Value = p
 	if len(backends) == 0 {
-		return p, nil
+		return p
 	}
 	p.group = digest(strings.Join(backends, " "))
 	onHosts := r.FoldedRule(true)
 	if onHosts.Depth() == 0 {
-		return p, backends
+		return p
 	}
 	p.onHosts, onHosts.Value = onHosts, p
 	if p.private { // clients of the default listeners use other hosts
@@ -112,7 +112,7 @@ func newProtection(all *plan.Plan, r *plan.Route) (p *protection, backends []str
 		conditions := spec.Encode(&spec.Route{PathRegex: s.PathRegex, Methods: s.Methods, Headers: s.Headers, Query: s.Query, Order: s.Order})
 		p.shape = digest(fmt.Sprintln(onHosts.Path.Shape(), string(conditions), len(s.Clients) > 0, p.byDefault))
 	}
-	return p, backends
+	return p
 }
 
 // digest returns a short text that identifies a long one. It has no spaces.
@@ -194,7 +194,6 @@ type protectionsEdit struct {
 }
 
 type groupEdit struct {
-	backends         []string
 	members, hosted  *sortedmap.Edit[*protection]
 	onHosts, anyHost *routing.Edit
 	headers          *sortedmap.Edit[int]
@@ -208,7 +207,7 @@ func (e *protectionsEdit) begin() {
 	}
 }
 
-// followCluster updates the routes of a cluster whose listed endpoints have changed. If its instances reach other groups than before,
+// followCluster updates the groups of a cluster whose listed endpoints have changed. If its instances reach other groups than before,
 // the index gets a new version too, because the exposures of its routes are outdated.
 func (e *protectionsEdit) followCluster(id string, old, now *plan.Cluster) {
 	if !slices.Equal(e.base.groupsAt(old.Endpoints()), e.base.groupsAt(now.Endpoints())) {
@@ -218,9 +217,8 @@ func (e *protectionsEdit) followCluster(id string, old, now *plan.Cluster) {
 		return
 	}
 	for _, group := range e.base.groupsAt([]string{id}) {
-		for _, member := range e.base.groups.Get(group).members.Under("") {
-			e.update(member.route.Key)
-		}
+		e.begin()
+		e.group(group) // done reads the backends of each edited group again
 	}
 }
 
@@ -247,24 +245,24 @@ func entryKey(key string, i int) string {
 
 // replace gives a key of the index the entry for a route, which may be nil.
 func (e *protectionsEdit) replace(key string, r *plan.Route) {
-	now, backends := newProtection(e.plan, r)
+	now := newProtection(e.plan, r)
 	if now == nil && e.base.routes.Get(key) == nil {
 		return
 	}
 	e.begin()
 	if old := e.routes.Get(key); old != nil {
 		e.routes.Del(key)
-		e.count(old, nil, -1, (*routing.Edit).Remove)
+		e.count(old, -1, (*routing.Edit).Remove)
 	}
 	if now != nil {
 		now.key = key
 		e.routes.Set(key, now)
-		e.count(now, backends, 1, (*routing.Edit).Insert)
+		e.count(now, 1, (*routing.Edit).Insert)
 	}
 }
 
-// count adds an entry to the tries and its group (n is 1), or removes it (n is -1). backends are needed for a new group.
-func (e *protectionsEdit) count(p *protection, backends []string, n int, change func(*routing.Edit, *routing.Rule)) {
+// count adds an entry to the tries and its group (n is 1), or removes it (n is -1).
+func (e *protectionsEdit) count(p *protection, n int, change func(*routing.Edit, *routing.Rule)) {
 	change(e.sent, p.asSent)
 	if p.guards {
 		e.guards += n
@@ -272,7 +270,7 @@ func (e *protectionsEdit) count(p *protection, backends []string, n int, change 
 	if p.group == "" {
 		return
 	}
-	g := e.group(p.group, backends)
+	g := e.group(p.group)
 	setIf(n > 0, g.members, p.key, p)
 	if p.onHosts != nil {
 		change(g.onHosts, p.onHosts)
@@ -296,11 +294,11 @@ func setIf[T any](keep bool, e *sortedmap.Edit[T], key string, value T) {
 	}
 }
 
-func (e *protectionsEdit) group(id string, backends []string) *groupEdit {
+func (e *protectionsEdit) group(id string) *groupEdit {
 	if e.groups[id] == nil {
-		old := cmp.Or(e.base.groups.Get(id), &group{backends: backends})
+		old := cmp.Or(e.base.groups.Get(id), new(group))
 		e.groups[id] = &groupEdit{
-			backends: old.backends, members: old.members.Edit(), hosted: old.hosted.Edit(), onHosts: old.onHosts.Edit(),
+			members: old.members.Edit(), hosted: old.hosted.Edit(), onHosts: old.onHosts.Edit(),
 			anyHost: old.anyHost.Edit(), headers: old.headers.Edit(), shapes: map[string]bool{},
 		}
 	}
@@ -310,15 +308,21 @@ func (e *protectionsEdit) group(id string, backends []string) *groupEdit {
 func (e *protectionsEdit) done() *Protections {
 	groups, groupAt := e.base.groups.Edit(), e.base.groupAt.Edit()
 	for id, edit := range e.groups {
-		old := e.base.groups.Get(id)
-		g := edit.done(cmp.Or(old, new(group)))
-		exists := g.members.Len() > 0
-		setIf(exists, groups, id, g)
-		if exists == (old != nil) {
+		old := cmp.Or(e.base.groups.Get(id), new(group))
+		g := edit.done(old)
+		for _, first := range g.members.Under("") {
+			g.backends = e.plan.ListedBackends(first.route)
+			break
+		}
+		setIf(g.members.Len() > 0, groups, id, g)
+		if slices.Equal(old.backends, g.backends) {
 			continue
 		}
+		for _, backend := range old.backends {
+			groupAt.Del(backend + " " + id)
+		}
 		for _, backend := range g.backends {
-			setIf(exists, groupAt, backend+" "+id, struct{}{})
+			groupAt.Set(backend+" "+id, struct{}{})
 		}
 	}
 	x := &Protections{guards: e.guards, routes: e.routes.Now(), sent: e.sent.Done(), groups: groups.Now(), groupAt: groupAt.Now()}
@@ -328,7 +332,7 @@ func (e *protectionsEdit) done() *Protections {
 }
 
 func (e *groupEdit) done(old *group) *group {
-	g := &group{backends: e.backends, members: e.members.Now(), hosted: e.hosted.Now(), onHosts: e.onHosts.Done(), headers: e.headers.Now()}
+	g := &group{members: e.members.Now(), hosted: e.hosted.Now(), onHosts: e.onHosts.Done(), headers: e.headers.Now()}
 	for shape := range e.shapes {
 		if first := old.firstOf(shape); first != nil {
 			e.anyHost.Remove(first.anyHost)

@@ -104,9 +104,10 @@ func TestWriteOfClusterIsReviewedLikeOneOfAllItsRoutes(t *testing.T) {
 func TestCostOfMovingBackendIgnoresOtherRoutes(t *testing.T) {
 	const guards = "own hosts: [own.test], ADMIN, KEY, cluster: shop\nforeign hosts: [foreign.test], path: /staff, KEY, backends: ['http://127.0.0.1:2']\n"
 	for name, others := range map[string]string{
-		"of the cluster":     "path: /p#, cluster: shop",
-		"at the new address": "path: /p#, backends: ['http://127.0.0.1:2']",
-		"guards elsewhere":   "path: /p#, KEY, backends: ['http://127.0.0.1:3']",
+		"of the cluster":        "path: /p#, cluster: shop",
+		"at the new address":    "path: /p#, backends: ['http://127.0.0.1:2']",
+		"guards of the cluster": "path: /p#, KEY, cluster: shop",
+		"guards elsewhere":      "path: /p#, KEY, backends: ['http://127.0.0.1:3']",
 	} {
 		t.Run(name, func(t *testing.T) {
 			allocated := func(n int) uint64 {
@@ -116,7 +117,11 @@ func TestCostOfMovingBackendIgnoresOtherRoutes(t *testing.T) {
 					lines += strings.ReplaceAll("c# "+others+"\n", "#", fmt.Sprint(i))
 				}
 				f.Txn(writesOf(t, lines)...)
-				move := writesOf(t, "clusters/shop destinations: {a: 'http://127.0.0.1:2'}, slowStart: 1s")
+				port := 2
+				if strings.Contains(others, "KEY, cluster") { // at a shared address, each of them has to be reviewed
+					port = 4
+				}
+				move := writesOf(t, fmt.Sprintf("clusters/shop destinations: {a: 'http://127.0.0.1:%d'}, slowStart: 1s", port))
 				return testutil.Allocated(func() {
 					change := changeBy(f, move...)
 					analysis.Review(change)
