@@ -19,6 +19,8 @@ const (
 	// keepQuorumFor is the longest delay of a stop. It is longer than hearingTime, which a promotion may wait, and leaves enough of a
 	// stop's five seconds to transfer leadership and notify the others.
 	keepQuorumFor = 3500 * time.Millisecond
+	// stopNewsTime is how long gossip may take to report that a voter has stopped.
+	stopNewsTime = 600 * time.Millisecond
 	// keepQuorumPoll is the pause between two checks during that delay.
 	keepQuorumPoll = 50 * time.Millisecond
 )
@@ -26,13 +28,14 @@ const (
 // keepQuorum delays a stop that would end the quorum, until a learner has replaced a voter that is down. It gives up as soon as
 // that is impossible, as when the whole cluster stops.
 func (m *member) keepQuorum(ctx context.Context) {
-	if needed, _ := m.isNeededForQuorum(); !needed || ctx.Err() != nil {
-		return
-	}
 	var promoting sync.WaitGroup
 	defer promoting.Wait()
 	ctx, cancel := context.WithTimeout(ctx, keepQuorumFor)
 	defer cancel()
+	m.learnOfStops(ctx)
+	if needed, _ := m.isNeededForQuorum(); !needed || ctx.Err() != nil {
+		return
+	}
 	replacements := m.replacements(ctx)
 	promoting.Go(func() { m.promoteOneOf(ctx, replacements) })
 	for {
@@ -46,6 +49,30 @@ func (m *member) keepQuorum(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// learnOfStops waits until gossip has reported the voters that no longer answer a call. The news of a stop can arrive after that
+// node has exited, and a script may already be stopping this one.
+func (m *member) learnOfStops(ctx context.Context) {
+	hasLearners := m.inRaft() && len(m.raft.Peers()) > m.voterCount()
+	if !hasLearners || m.raft.Role() != consensus.RoleVoter { // nothing would delay the stop
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, stopNewsTime)
+	defer cancel()
+	voters, _ := m.voters()
+	failing := peer.Map(xslices.Except(voters, m.n.o.ID), selfCallsAtOnce, func(node string) string {
+		if !m.isAlive(node) {
+			return ""
+		}
+		if _, err := m.checkRaftHealth(ctx, node); err == nil {
+			return ""
+		}
+		return node
+	})
+	_ = sleep.Until(ctx, m.gossip.Changed, func() bool { // without the news, the node counts as running
+		return !slices.ContainsFunc(xslices.Except(failing, ""), m.isAlive)
+	})
 }
 
 // isNeededForQuorum reports whether this node is one of several voters, and they have a quorum only with it. shrinks means that
