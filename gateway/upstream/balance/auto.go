@@ -31,7 +31,7 @@ func (b *Balancer) newBaseline() *autobalance.Baseline {
 // Baseline returns what policy auto compares a target with. It is nil for other policies, and for a target without weight
 // or measurements.
 func (b *Balancer) Baseline(i int) *autobalance.Baseline {
-	if !b.isAuto || b.targets[i].Weight == 0 || !b.targets[i].Load.hasRecord() {
+	if !b.isAuto || b.targets[i].Weight == 0 || !b.targets[i].Load.hasDetails() {
 		return nil
 	}
 	return b.loadBaseline()
