@@ -27,6 +27,19 @@ func TestResponseIsOnlyForTheSameSecrets(t *testing.T) {
 	}
 }
 
+func TestNamesOfSecrets(t *testing.T) {
+	for want, names := range map[bool][]string{
+		true:  {"token", "KEY", "X-Auth", "Sesession", "jwt-x", "X-SECRET-1", "totoken", "monkeys"},
+		false: {"", "Sec-Fetch-Mode", "toke", "oken", "X-Ke-Y", "toke-ney", "uth", "Accept-Language", "ke\xd9"},
+	} {
+		for _, name := range names {
+			if got := namesSecret([]byte(name)); got != want {
+				t.Errorf("%q: got %t, want %t", name, got, want)
+			}
+		}
+	}
+}
+
 func TestSecretsThatCostNoHit(t *testing.T) {
 	for _, c := range []struct{ control, first, second string }{
 		{"max-age=60", "X-Cdn-Secret: 1\nUser-Agent: a", "User-Agent: b\nx-cdn-secret: 1"},
