@@ -19,7 +19,7 @@ func TestTimeoutDuringShortageBlamesNobody(t *testing.T) {
 	if outcomeOf(err) != breaker.Void {
 		t.Error("a timeout during the shortage counts")
 	}
-	p.attempts.sent(new(exchange.Request), 0, err)
+	p.attempts.sent(new(exchange.Request), 0, 0, err)
 	p.attempts.dialed(err)
 	if last := p.attempts.report(); last != nil {
 		t.Errorf("predictions would use %+v", last)

@@ -50,15 +50,16 @@ func hashOf(r *exchange.Request) uint64 {
 	return maphash.String(seed, r.Method) ^ maphash.Bytes(seed, path)
 }
 
-// sent records the result of a request. Failures that the client or a shortage has caused are ignored.
-func (a *attempts) sent(r *exchange.Request, timeout time.Duration, err error) {
+// sent records the result of a request. now is the clock.Elapsed of its end. Failures that the client or a shortage has caused are
+// ignored.
+func (a *attempts) sent(r *exchange.Request, now, timeout time.Duration, err error) {
 	switch {
 	case err == nil:
 		if a.inARow.Load() != 0 {
 			a.inARow.Store(0)
 		}
 		// A write for each request would make the cores compete for this cache line.
-		if now, last := clock.Elapsed(), a.respondedAt.Load(); last == 0 || now-time.Duration(last) >= time.Second {
+		if last := a.respondedAt.Load(); last == 0 || now-time.Duration(last) >= time.Second {
 			a.respondedAt.Store(int64(now))
 		}
 	case isOwnShortage(err):

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"grapevine/gateway/exchange"
+	"grapevine/internal/base/clock"
 )
 
 func TestAgeOfTheLastResponse(t *testing.T) {
@@ -19,9 +20,9 @@ func TestAgeOfTheLastResponse(t *testing.T) {
 		}
 		wantAge(0)
 		for range 2 {
-			a.sent(new(exchange.Request), 0, nil)
+			a.sent(new(exchange.Request), clock.Elapsed(), 0, nil)
 			time.Sleep(time.Minute)
-			a.sent(new(exchange.Request), 0, &exchange.AttemptError{Phase: exchange.PhaseConnect, Err: exchange.ErrTimeout})
+			a.sent(new(exchange.Request), clock.Elapsed(), 0, &exchange.AttemptError{Phase: exchange.PhaseConnect, Err: exchange.ErrTimeout})
 			wantAge(time.Minute)
 		}
 	})
