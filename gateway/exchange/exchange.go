@@ -133,6 +133,7 @@ type Exchange struct {
 	slots    []slotValue
 	memory   *Memory // nil without Use
 	finished bool
+	cleared  bool          // it is between Clear and Reset
 	elapsed  time.Duration // 0 until a hook of Finish has called Elapsed
 
 	subscription *Subscription // nil for a request
@@ -170,6 +171,16 @@ func (x *Exchange) Use(m *Memory) {
 
 // Reset prepares x for a new request that ends with ctx, and keeps its memory. Only a server calls it.
 func (x *Exchange) Reset(ctx context.Context) {
+	x.Clear()
+	x.ctx, x.cleared = ctx, false
+}
+
+// Clear removes the data of the last request from x, so that a pool doesn't keep it in memory. Nothing may use x until the next
+// Reset, which then has nothing to clear.
+func (x *Exchange) Clear() {
+	if x.cleared {
+		return
+	}
 	fields, withheld, hooks := x.Request.Fields[:0], x.Request.Withheld[:0], x.hooks[:0]
 	scratch := x.scratch[:0]
 	if cap(scratch) < scratchSize {
@@ -177,7 +188,7 @@ func (x *Exchange) Reset(ctx context.Context) {
 	}
 	memory, slots := x.memory, x.slots[:0]
 	*x = Exchange{} // a literal with fields would be built on the stack and copied
-	x.ctx, x.hooks, x.slots, x.scratch, x.memory = ctx, hooks, slots, scratch, memory
+	x.hooks, x.slots, x.scratch, x.memory, x.cleared = hooks, slots, scratch, memory, true
 	x.Request.Fields, x.Request.Withheld, x.Response.Fields = fields, withheld, x.responseFields()
 }
 

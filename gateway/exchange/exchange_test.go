@@ -36,6 +36,21 @@ func TestScratch(t *testing.T) {
 	}
 }
 
+func TestResetLeavesNothingOfTheLastRequest(t *testing.T) {
+	var x Exchange
+	for _, wasPooled := range []bool{false, true, false, true} {
+		x.Principal = "ann"
+		x.Request.Fields.Add("Cookie", []byte("session=1"))
+		if wasPooled {
+			x.Clear()
+		}
+		x.Reset(t.Context())
+		if x.Principal != "" || len(x.Request.Fields) > 0 || x.Context() != t.Context() {
+			t.Errorf("pooled %t: got the principal %q, the fields %q and the context %v", wasPooled, x.Principal, x.Request.Fields, x.Context())
+		}
+	}
+}
+
 func TestDropHopByHop(t *testing.T) {
 	var f Fields
 	for _, name := range []string{

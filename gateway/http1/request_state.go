@@ -2,7 +2,6 @@ package http1
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"io"
 	"os"
@@ -117,7 +116,7 @@ func (t *requestState) returnPage() {
 func (t *requestState) release() {
 	t.from, t.to = 0, 0
 	t.settle()
-	t.x.Reset(context.Background()) // must not keep the previous request's data
+	t.x.Clear()
 	t.c = nil
 	if t.small != nil {
 		t.returnPage()

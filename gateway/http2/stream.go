@@ -1,7 +1,6 @@
 package http2
 
 import (
-	"context"
 	"net/http"
 	"runtime/debug"
 	"sync"
@@ -79,7 +78,7 @@ func (s *stream) release() {
 		s.ctx = reqctx.New()
 	}
 	s.body = s.body.reuse()
-	s.x.Reset(context.Background()) // removes the references to the request's data
+	s.x.Clear()
 	if cap(s.cookies) > streamPage {
 		s.cookies = nil
 	}

@@ -23,7 +23,8 @@ type Match struct {
 
 // Match returns the first rule that matches r. If a rule's conditions fail, the next one is tried.
 func (t *Trie) Match(r *Request) Match {
-	s := search{narrow: true}
+	var s search
+	s.narrow = true // a literal with fields would be built on the stack and copied
 	s.begin(r)
 	t.visit(&s)
 	switch {
