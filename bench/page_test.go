@@ -80,3 +80,15 @@ func TestWideIntervalsAreRepeatedAndMarked(t *testing.T) {
 		}
 	}
 }
+
+func TestCellsOfARowAreFromTheSameSweeps(t *testing.T) {
+	w := allWork[0]
+	found := run{rows: []row{
+		{Work: w.name, Peer: "caddy", Sweep: 0, Requests: 1, CPU: 90 * time.Microsecond},
+		{Work: w.name, Peer: oursName, Sweep: 0, Requests: 1, CPU: 20 * time.Microsecond},
+		{Work: w.name, Peer: oursName, Sweep: 1, Requests: 1, CPU: 40 * time.Microsecond},
+	}}
+	if got := found.cell(w, column{peers: []peerFacts{{Name: oursName}}}); got != "20.0" {
+		t.Errorf("got %s, want 20.0", got)
+	}
+}

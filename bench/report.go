@@ -132,14 +132,18 @@ func (r run) table(b *strings.Builder, unit string, works []work) {
 	b.WriteString("\n")
 }
 
-// cell has the median of each version of a product.
+// cell has the median of each version of a product. It leaves out the further sweeps of an undecided work: only some peers have
+// those, and the machine's speed may have changed by then.
 func (r run) cell(w work, c column) string {
 	var versions []string
 	for _, p := range c.peers {
 		var figures []float64
 		failed := 0
 		for _, row := range r.of(w, p.Name) {
-			figures, failed = append(figures, w.figure(row)), failed+row.Failed
+			failed += row.Failed
+			if w.kind != cpuCost || r.isCommonSweep(w, row.Sweep) {
+				figures = append(figures, w.figure(row))
+			}
 		}
 		if len(figures) > 0 && w.kind == lostRequests {
 			versions = append(versions, thousands(failed))
@@ -148,6 +152,17 @@ func (r run) cell(w work, c column) string {
 		}
 	}
 	return strings.Join(versions, " / ") + when(len(versions) == 0, "–")
+}
+
+// isCommonSweep reports whether all peers that were measured for a work have had a sweep.
+func (r run) isCommonSweep(w work, sweep int) bool {
+	last := map[string]int{}
+	for _, row := range r.rows {
+		if row.Work == w.name && !row.hasProblem() {
+			last[row.Peer] = max(last[row.Peer], row.Sweep)
+		}
+	}
+	return sweep <= slices.Min(slices.Collect(maps.Values(last)))
 }
 
 // singleRequests reports the CPU time of the latency test. Its requests arrive one at a time, so they can't be batched.

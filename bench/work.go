@@ -169,10 +169,13 @@ func (w work) fresh() bool {
 	return w.kind == idleConns || w.kind == oneChange || w.kind == waiting || w.kind == busyTime
 }
 
-// slice returns how long a peer gets load at a time. A fixed rate needs longer for enough requests.
+// slice returns how long a peer gets load at a time.
 func (w work) slice(usual time.Duration) time.Duration {
-	if w.rate > 0 {
+	switch {
+	case w.rate > 0: // a fixed rate needs longer for enough requests
 		return 2 * usual
+	case w.kind == cpuCost && w.backend != "" && w.https() && !w.mixed():
+		return 4 * usual // wrk and h2load connect anew, and the handshakes can fill a usual slice
 	}
 	return usual
 }
