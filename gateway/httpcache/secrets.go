@@ -15,41 +15,30 @@ import (
 // secretsVary stands for these headers in entry.vary. No header can have this name.
 const secretsVary = " secrets"
 
-// secretWords are the words that suggest a credential. Together they may have 31 letters.
-var secretWords = newWordSet("token", "key", "auth", "session", "jwt", "secret")
-
-// namesSecret reports whether a header's name contains one of secretWords.
-func namesSecret(name []byte) bool { return secretWords.occursIn(name) }
-
-// wordSet finds lower-case words in a text of any case, with the Shift-And algorithm. That needs no branch for a byte, which
-// matters because it reads the name of each header of each request. Each letter of each word has a bit.
-type wordSet struct {
-	letters     [256]uint32 // the letters that each byte matches
-	first, last uint32      // the first and the last letters of the words
-}
-
-func newWordSet(words ...string) *wordSet {
-	s, bit := new(wordSet), uint32(1)
-	for _, word := range words {
-		s.first |= bit
-		for _, c := range []byte(word) {
-			s.letters[c] |= bit
-			s.letters[c-'a'+'A'] |= bit
-			bit <<= 1
+// namesSecret reports whether a header's name contains token, key, auth, session, jwt or secret.
+func namesSecret(name []byte) bool {
+	for i, c := range name {
+		rest := name[i:]
+		switch c | 0x20 { // in lower case
+		case 't':
+			if begins(rest, "token") {
+				return true
+			}
+		case 'k', 'a', 'j':
+			if begins(rest, "key") || begins(rest, "auth") || begins(rest, "jwt") {
+				return true
+			}
+		case 's':
+			if begins(rest, "session") || begins(rest, "secret") {
+				return true
+			}
 		}
-		s.last |= bit >> 1
 	}
-	return s
+	return false
 }
 
-func (s *wordSet) occursIn(text []byte) bool {
-	var matched, everMatched uint32 // the letters up to which a word matches
-	first := s.first
-	for _, c := range text {
-		matched = (matched<<1 | first) & s.letters[c]
-		everMatched |= matched
-	}
-	return everMatched&s.last != 0
+func begins(name []byte, word string) bool {
+	return len(name) >= len(word) && exchange.EqualName(name[:len(word)], word)
 }
 
 // appendSecrets appends a digest of the headers that may be credentials.

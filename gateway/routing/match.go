@@ -23,8 +23,7 @@ type Match struct {
 
 // Match returns the first rule that matches r. If a rule's conditions fail, the next one is tried.
 func (t *Trie) Match(r *Request) Match {
-	var s search
-	s.narrow = true // a literal with fields would be built on the stack and copied
+	s := search{narrow: true}
 	s.begin(r)
 	t.visit(&s)
 	switch {

@@ -13,7 +13,7 @@ func NamesConnectionAuth(value []byte) bool {
 	for element := range bytes.SplitSeq(value, []byte(",")) {
 		element = bytes.TrimSpace(element)
 		for _, scheme := range connectionSchemes {
-			if len(element) >= len(scheme) && Lower(element[0]) == Lower(scheme[0]) && bytes.EqualFold(element[:len(scheme)], scheme) {
+			if len(element) >= len(scheme) && bytes.EqualFold(element[:len(scheme)], scheme) {
 				return true
 			}
 		}
