@@ -35,7 +35,7 @@ func (r run) summary() string {
 			rangeOf(works, of("traefik"), "%.1f"), rangeOf(works, of("caddy"), "%.1f"))
 	}
 	b.WriteString("\n")
-	paragraph(&b, "Above 1, Grapevine needs less CPU time. Processor: %s.", r.Model)
+	paragraph(&b, "A value above 1 means that Grapevine needs less CPU time. The processor was %s.", r.Model)
 	return b.String()
 }
 
