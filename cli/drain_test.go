@@ -22,9 +22,3 @@ func TestDrainOfAnUnknownNodeAdvisesNoDrain(t *testing.T) {
 		t.Errorf("got exit code %d and %q", r.exit, r.stderr)
 	}
 }
-
-func TestAcceptAtAnOldNodeNamesTheLevel(t *testing.T) {
-	refusal := &operation.Problem{Status: 400, Code: "bad_request", Detail: `body: json: unknown field "accept"`, NothingWritten: true}
-	r, _ := newPrepared(t, map[string]any{"POST /v1/drain": refusal}).call("drain --accept quorum_lost")
-	testutil.Contains(t, r.stderr, "--accept needs feature level 12", "Nothing was changed")
-}

@@ -21,7 +21,7 @@ PUSHED = bin/pushed
 
 SHARE = bin/share
 NFPM  = ARCH=$(ARCH) $(TOOL) nfpm package --packager deb --config packaging/nfpm.yaml
-LAST_RELEASE = 30d60375
+LAST_RELEASE = 83047600
 
 share: build notices ## build what make install copies
 	@rm -rf $(SHARE) && mkdir -p $(SHARE)/man/man1 $(SHARE)/bash-completion/completions $(SHARE)/zsh/site-functions $(SHARE)/fish/vendor_completions.d

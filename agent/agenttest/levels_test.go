@@ -199,36 +199,30 @@ func forwardingRoute(path, fields string) string {
 }
 
 func TestPreviousReleaseStaysOutOfAConfigurationThatItWouldIgnore(t *testing.T) {
-	for key, value := range map[string]string{
-		"gateway/config/auth":   newerAuth,
-		"gateway/routes/export": forwardingRoute("/admin/export", ""),
-	} {
-		t.Run(key, func(t *testing.T) {
-			simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
-				leader, edge := s.Nodes[0], s.Nodes[1]
-				leader.MustSet("gateway/routes/admin", forwardingRoute("/admin/{**rest}", `,"ipAllowList":["10.0.0.0/8"]`))
-				leader.MustSet("gateway/routes/heir", forwardingRoute("/admin/heir", `,"inheritAccess":true`))
-				leader.MustSet(key, value)
-				<-time.After(time.Second) // the gateway builds its table
+	const key = "gateway/config/auth"
+	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
+		leader, edge := s.Nodes[0], s.Nodes[1]
+		leader.MustSet("gateway/routes/admin", forwardingRoute("/admin/{**rest}", `,"ipAllowList":["10.0.0.0/8"]`))
+		leader.MustSet("gateway/routes/export", forwardingRoute("/admin/export", "")) // the previous release protects it too
+		leader.MustSet(key, newerAuth)
+		<-time.After(time.Second) // the gateway builds its table
 
-				refusal, refused := errors.AsType[*nodeauth.Refusal](joinAt(t, s, spec.MinLevel))
-				if !refused || refusal.Reason != nodeauth.ReasonLevel {
-					t.Fatalf("got %v, want a refusal", refusal)
-				}
-				keys := fmt.Sprintf("feature level %d for %s", spec.FeatureLevel, key)
-				testutil.Contains(t, refusal.Message, keys+":", "upgrade this node")
+		refusal, refused := errors.AsType[*nodeauth.Refusal](joinAt(t, s, spec.MinLevel))
+		if !refused || refusal.Reason != nodeauth.ReasonLevel {
+			t.Fatalf("got %v, want a refusal", refusal)
+		}
+		keys := fmt.Sprintf("feature level %d for %s", spec.FeatureLevel, key)
+		testutil.Contains(t, refusal.Message, keys+":", "upgrade this node")
 
-				runsLevel(edge, spec.MinLevel)
-				awaitAlarm(leader, keys+", so node "+edge.Name, 10*time.Second)
-				if err := joinAt(t, s, spec.MinLevel); err != nil {
-					t.Errorf("beside a member of the previous release: %v", err)
-				}
+		runsLevel(edge, spec.MinLevel)
+		awaitAlarm(leader, keys+", so node "+edge.Name, 10*time.Second)
+		if err := joinAt(t, s, spec.MinLevel); err != nil {
+			t.Errorf("beside a member of the previous release: %v", err)
+		}
 
-				if _, err := leader.Delete(key, 10*time.Second); err != nil {
-					t.Fatal(err)
-				}
-				leader.Await("the end of the alarm", 10*time.Second, func() bool { return !hasAlarm(leader, tooOldAlarm) })
-			})
-		})
-	}
+		if _, err := leader.Delete(key, 10*time.Second); err != nil {
+			t.Fatal(err)
+		}
+		leader.Await("the end of the alarm", 10*time.Second, func() bool { return !hasAlarm(leader, tooOldAlarm) })
+	})
 }

@@ -19,7 +19,7 @@ func TestDrainedHostOffersItsInstancesAsTheLastResort(t *testing.T) {
 			}
 		}
 		n.DrainAll(announcing.HostDrain{On: true})
-		want("beside old nodes", false)
+		want("after all losses were accepted", false)
 		n.DrainAll(announcing.HostDrain{On: true, LastResort: true, Lost: []string{"shop"}})
 		want("after its loss was accepted", false)
 		n.DrainAll(announcing.HostDrain{On: true, LastResort: true, Lost: []string{"blog"}})

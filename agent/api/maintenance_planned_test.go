@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"grapevine/agent/service/maintenanceservice"
-	"grapevine/gateway/spec"
 )
 
 // maintenanceStep is a request below /v1/maintenance, its status, a part of its response, and the windows afterwards.
@@ -65,9 +64,6 @@ func TestDeploysLeaveAPlannedMaintenanceAlone(t *testing.T) {
 	m := maintenanceservice.ReadWindow("gateway/maintenance/shop/planned", moved.Value)
 	if m.From.Format(time.RFC3339) != start || m.Until.Sub(m.From.Time) != time.Hour {
 		t.Errorf("moved to %s: got %s", start, moved.Value)
-	}
-	if parts := spec.NewerParts("gateway/maintenance/shop/planned", moved.Value); len(parts) != 1 {
-		t.Errorf("the previous release would be sent it: %v", parts)
 	}
 	problem(t, n.socket.do("PUT", "/v1/kv/gateway/maintenance/shop", string(moved.Value)), 422, "invalid")
 }

@@ -67,10 +67,8 @@ func (a *API) getFromFile(c *operation.Call, key kv.Key, view kv.View) error {
 	consumer := a.Gateway.Table().FileConsumer(plan.IDOf(string(key)))
 	if consumer == nil {
 		f := failureOf(a.missing(key, view))
-		// While nodes of the previous release are members, the field can't be written. A team may not choose freely, so the refusal
-		// of its write says what to do.
-		mayChoose := a.LowestLevel() > spec.MinLevel && !c.Scope().IsTeam()
-		f.NeedsTenant = mayChoose && a.Gateway.Table().Plan().Settings.Tenancy.BindsCallers()
+		// A team may not choose freely, so the refusal of its write says what to do.
+		f.NeedsTenant = !c.Scope().IsTeam() && a.Gateway.Table().Plan().Settings.Tenancy.BindsCallers()
 		return f
 	}
 	entry := visible(c, kv.Entry{Key: key, Value: spec.Encode(consumer)})

@@ -64,12 +64,9 @@ func (a *API) reviewer() review.Node {
 	n := review.Of(nil)
 	n.Table = a.table()
 	n.ClientOf = a.Leases.ClientOf
-	n.HasOlderNodes = a.Readable != nil && a.Readable(plan.RoutePrefix, spec.Newer{Level: protectionLevel}) != nil
+	n.HasOlderNodes = a.Readable != nil && a.Readable(plan.RoutePrefix, spec.Newer{Level: spec.ProtectionLevel}) != nil
 	if a.Gateway != nil {
 		n.Find = a.Gateway.OwnershipViolations
 	}
 	return n
 }
-
-// protectionLevel is the first feature level at which a node protects paths from other routes.
-const protectionLevel = 12

@@ -6,8 +6,6 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/agent/api"
-	"grapevine/gateway/followers"
-	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -32,16 +30,6 @@ func TestMergeStoresOnlyTheGivenFields(t *testing.T) {
 	wantText(t, r, `"notices":[]`)
 	wantText(t, n.socket.do("PATCH", announcedShop, `{"pathRemovePrefix":"/other"}`), "would no longer be served")
 	wantText(t, n.socket.do("PATCH", announcedShop, `{"hosts":["a.test"]}`), "is missing")
-	if parts := spec.NewerParts("gateway/routes/shop", []byte(shopTimeout)); len(parts) != 1 || parts[0].Level != 12 {
-		t.Errorf("the previous release can't read settings, but the newer parts are %v", parts)
-	}
-}
-
-func TestMergeCopiesForAnOldEdge(t *testing.T) {
-	n := announceShop(t, startNode(t, func(s *setup) {
-		s.OtherFollowers = func() []followers.Follower { return []followers.Follower{{Level: 11}} }
-	}))
-	wantText(t, n.socket.do("PATCH", announcedShop, shopTimeout), `"hosts":["shop.test"]`)
 }
 
 func TestMergeThatSendsRequestsElsewhereOutlivesTheService(t *testing.T) {

@@ -16,12 +16,8 @@ import (
 // This file lets a node without a gateway serve the operations that need one. It forwards them as if the client had named a
 // gateway with ?node=, so the client's rights and the limits of edges apply in the same way.
 
-const (
-	// edgeMaintenanceLevel is the first feature level at which a node accepts the change of a maintenance from an edge.
-	edgeMaintenanceLevel = 12
-	// maxGatewaysTried limits the time of a request on a node that is cut off.
-	maxGatewaysTried = 3
-)
+// maxGatewaysTried limits the time of a request on a node that is cut off.
+const maxGatewaysTried = 3
 
 // passToGateway forwards a request to a gateway of this node's choice.
 func (a *API) passToGateway(c *operation.Call, op operation.Operation) error {
@@ -31,10 +27,6 @@ func (a *API) passToGateway(c *operation.Call, op operation.Operation) error {
 	m, found := a.chooseGateway(c.R.Context())
 	if !found {
 		return operation.CodeUnreachable.Errorf("node %q runs no gateway (--no-gateway), and reaches none that it could ask; agent members lists the nodes", a.BareNode().Name)
-	}
-	if !c.Reads() && m.Level != 0 && m.Level < edgeMaintenanceLevel {
-		const text = "node %q runs no gateway (--no-gateway), and the gateway %q is too old to accept this change from it; upgrade a gateway, or send the request to one"
-		return operation.CodeRefused.Errorf(text, a.BareNode().Name, m.Node)
 	}
 	return a.passTo(c, op, m)
 }

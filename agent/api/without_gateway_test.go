@@ -8,6 +8,7 @@ import (
 	"grapevine/agent/membership"
 	"grapevine/agent/operation"
 	"grapevine/agent/service/maintenanceservice"
+	"grapevine/gateway/spec"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -73,18 +74,18 @@ func TestRequestsThatANodeWithoutAGatewayKeeps(t *testing.T) {
 func TestChoiceOfAGateway(t *testing.T) {
 	type members = []membership.Member
 	const alive = membership.StatusAlive
-	old, current := membership.Member{ID: "old", Status: alive, Level: 11, Leader: true}, membership.Member{ID: "current", Status: alive, Level: 12}
+	old, current := membership.Member{ID: "old", Status: alive, Level: spec.MinLevel, Leader: true}, membership.Member{ID: "current", Status: alive, Level: spec.FeatureLevel}
 	for name, c := range map[string]struct {
-		members     members
-		read, write string // the node that answers, or a part of the error
+		members members
+		want    string // the node that answers, or a part of the error
 	}{
-		"the leader":           {members{current, {ID: "leader", Status: alive, Level: 12, Leader: true}}, "by leader", "by leader"},
-		"a suspect leader":     {members{{ID: "leader", Status: "suspect", Level: 12, Leader: true}, current}, "by current", "by current"},
-		"a silent leader":      {members{{ID: "silent", Status: alive, Level: 12, Leader: true}, current}, "by current", "by current"},
-		"during an upgrade":    {members{old, current}, "by current", "by current"},
-		"before an upgrade":    {members{old}, "by old", "upgrade a gateway"},
-		"an unreported level":  {members{{ID: "new", Status: alive}}, "by new", "by new"},
-		"none that can answer": {members{{ID: "a", Status: "dead"}, {ID: "b", Status: alive, ReadOnly: true}, {ID: "c", Status: alive, NoGateway: true}}, "reaches none", "reaches none"},
+		"the leader":           {members{current, {ID: "leader", Status: alive, Level: spec.FeatureLevel, Leader: true}}, "by leader"},
+		"a suspect leader":     {members{{ID: "leader", Status: "suspect", Level: spec.FeatureLevel, Leader: true}, current}, "by current"},
+		"a silent leader":      {members{{ID: "silent", Status: alive, Level: spec.FeatureLevel, Leader: true}, current}, "by current"},
+		"during an upgrade":    {members{old, current}, "by current"},
+		"before an upgrade":    {members{old}, "by old"},
+		"an unreported level":  {members{{ID: "new", Status: alive}}, "by new"},
+		"none that can answer": {members{{ID: "a", Status: "dead"}, {ID: "b", Status: alive, ReadOnly: true}, {ID: "c", Status: alive, NoGateway: true}}, "reaches none"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := &trio{members: c.members, others: map[string]http.Handler{}, detours: map[string]string{"silent": "current"}}
@@ -92,8 +93,8 @@ func TestChoiceOfAGateway(t *testing.T) {
 				cluster.others[m.ID] = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("by " + m.ID)) })
 			}
 			n := startNode(t, cluster.in, func(s *setup) { s.bare = true })
-			testutil.Contains(t, n.socket.do("GET", "/v1/routes", "").body, c.read)
-			testutil.Contains(t, n.socket.do("PUT", "/v1/maintenance/shop", "").body, c.write)
+			testutil.Contains(t, n.socket.do("GET", "/v1/routes", "").body, c.want)
+			testutil.Contains(t, n.socket.do("PUT", "/v1/maintenance/shop", "").body, c.want)
 		})
 	}
 }

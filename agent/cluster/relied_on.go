@@ -41,7 +41,7 @@ func (m *member) newerKeys() []string {
 // reliance returns a clause that names some keys which rely on this release, or "" if there are none.
 func (m *member) reliance() string {
 	keys := slices.Clone(m.newerKeys())
-	if m.n.o.ProtectedRoutes != nil {
+	if spec.ProtectionLevel > spec.MinLevel && m.n.o.ProtectedRoutes != nil {
 		keys = append(keys, m.n.o.ProtectedRoutes()...)
 	}
 	if len(keys) == 0 {

@@ -17,25 +17,16 @@ type trafficLoss struct {
 	reports  instanceservice.Reports
 }
 
-// askGateways finds the requests to this node's instances that the staying nodes, given by id, can't serve. strict is for the
-// decision on a drain: it also asks for configured backends, and doesn't count instances that answer with errors. Those bring no
-// drained host back, because it may be switched off at any moment.
-func (d *Drainer) askGateways(ctx context.Context, staying []string, strict bool) (lost trafficLoss) {
+// askGateways finds the requests to this node's instances that the staying nodes, given by id, can't serve. It also asks for the
+// configured backends on this host.
+func (d *Drainer) askGateways(ctx context.Context, staying []string) (lost trafficLoss) {
 	own, keys := d.n.Leases.Services()
-	if len(own) == 0 && !strict {
-		return lost
-	}
-	q := instanceservice.Question{Services: own, Node: d.n.ID}
-	if strict {
-		q.Addresses = instanceservice.HostAddresses()
-	}
-	lost.reports = d.n.API.Reporter.Ask(ctx, q)
+	lost.reports = d.n.API.Reporter.Ask(ctx, instanceservice.Question{Services: own, Node: d.n.ID, Addresses: instanceservice.HostAddresses()})
 	removal := instanceservice.Removal{
 		Leaves: func(service, id string) bool {
 			return slices.Contains(keys, kv.Key(plan.InstancePrefix+service+"/"+id))
 		},
-		Stays:           func(node string) bool { return slices.Contains(staying, node) },
-		ToleratesErrors: !strict,
+		Stays: func(node string) bool { return slices.Contains(staying, node) },
 	}
 	canJudge := slices.ContainsFunc(lost.reports.Gateways, func(r instanceservice.GatewayReport) bool { return removal.Stays(r.Node) })
 	for _, service := range own {
@@ -57,9 +48,6 @@ func (d *Drainer) askGateways(ctx context.Context, staying []string, strict bool
 func (l trafficLoss) unanswered() (notes []string) {
 	for _, name := range l.reports.Silent {
 		notes = append(notes, "gateway "+name+" has not said whether it can serve its clients without this host")
-	}
-	for _, name := range l.reports.Old {
-		notes = append(notes, "gateway "+name+" runs the previous release, and can't say whether it can serve its clients without this host")
 	}
 	return notes
 }

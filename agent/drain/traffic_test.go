@@ -9,8 +9,7 @@ import (
 )
 
 func TestGatewaysWithoutAnAnswerAreNamed(t *testing.T) {
-	loss := trafficLoss{reports: instanceservice.Reports{Silent: []string{"edge-1"}, Old: []string{"edge-2"}}}
+	loss := trafficLoss{reports: instanceservice.Reports{Silent: []string{"edge-1"}}}
 	notes := strings.Join(loss.unanswered(), "\n")
 	testutil.Contains(t, notes, "gateway edge-1 has not said")
-	testutil.Contains(t, notes, "gateway edge-2 runs the previous release")
 }

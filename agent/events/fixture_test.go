@@ -41,7 +41,6 @@ type node struct {
 	dead, old, drained  bool
 	deaf                bool // it reaches the others, but knows no leader
 	listed              bool // gossip lists it as alive, even if it is dead
-	level11             bool // it knows nothing of telling
 	problems            []Problem
 	crashes             []Crash
 	evidence            Evidence // for all subjects
@@ -188,9 +187,6 @@ func (n *node) Call(_ context.Context, to peer.Member, request Request) (Respons
 	caller := n.name
 	if n.anonymous {
 		caller = ""
-	}
-	if n.level11 || other.level11 {
-		request.Listens, request.Changed = false, false
 	}
 	n.mu.Unlock()
 	if !reachable {

@@ -57,7 +57,7 @@ func (r *reporter) noteChanges() {
 	}
 }
 
-// mayHaveNews reports whether a node that is no replica must be asked. Nodes of feature level 11 never tell.
+// mayHaveNews reports whether a node that is no replica must be asked.
 func (r *reporter) mayHaveNews(p *participant) bool {
 	return !p.tells || p.unmerged || !p.failingSince.IsZero() || len(r.doubts) > 0 || time.Since(p.polled) >= askAgainAfter
 }

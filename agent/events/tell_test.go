@@ -21,8 +21,6 @@ func TestCalmNodesAreRarelyAsked(t *testing.T) {
 		want   int
 	}{
 		"all tell":             {func(*simulation) {}, replicas*rounds + others},
-		"an older node":        {func(s *simulation) { s.nodes[9].level11 = true }, (replicas+1)*rounds + others - 1},
-		"an older reporter":    {func(s *simulation) { s.nodes[0].level11 = true }, (replicas + others) * rounds},
 		"without certificates": {func(s *simulation) { s.anonymous = true }, (replicas + others) * rounds},
 	} {
 		simulate(t, 10, func(s *simulation) {

@@ -29,8 +29,6 @@ const (
 	// definitionsReview is how often the records are checked without a new table, because services are forgotten as time passes.
 	definitionsReview   = time.Minute
 	definitionsPerWrite = 64
-	// levelOfEndings is the first feature level whose leader keeps the record of a stop.
-	levelOfEndings = 12
 )
 
 // callMissedRequests returns the result of gateway.Table.MissedRequests.
@@ -141,7 +139,7 @@ func (r *recorder) dueOffers(p *plan.Plan, wanted map[string][]byte, view kv.Vie
 		entry, _ := view.Get(definitionKey(id))
 		o, needsDefinition := r.offers[id], plan.HasDefinition(value)
 		o.defined = needsDefinition && (o.defined || plan.HasDefinition(entry.Value))
-		hasNews := !bytes.Equal(entry.Value, value) && p.HasSeenEnd(id) && r.cluster != nil && r.cluster.LowestLevel() >= levelOfEndings
+		hasNews := !bytes.Equal(entry.Value, value) && p.HasSeenEnd(id) && r.cluster != nil
 		switch {
 		case !hasNews && (o.defined || !needsDefinition):
 			o.from = time.Time{}

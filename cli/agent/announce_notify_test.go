@@ -24,7 +24,7 @@ func awaitNotify(t *testing.T, agent string) {
 	t.Cleanup(server.Close)
 	systemd := sdtest.Start(t)
 	startWrapped(t, []string{"NOTIFY_SOCKET=" + systemd.Path},
-		"--addr", agent, "--route", "shop", "--path", "/", "--address", server.URL, "--wait-http", "/", "--notify")
+		"--addr", agent, "--route", "shop", "--path", "/", "--address", server.URL, "--wait-http", "/", "--notify", "--trial", "0")
 	systemd.Await("READY=1")
 	if checks.Load() < 3 {
 		t.Error("ready before the check has passed")

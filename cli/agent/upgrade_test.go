@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"grapevine/internal/testing/released"
-	"grapevine/internal/testing/testutil"
 )
 
 // token creates a join token for a role.
@@ -96,11 +95,6 @@ func TestRollingUpgrade(t *testing.T) {
 	writeEverywhere(t, all, "old-leads")
 	lead(t, voters, second)
 	writeEverywhere(t, all, "new-leads")
-	const newKey = "/v1/kv/gateway/config/events"
-	newValue := fmt.Sprintf(`{"webhooks":{"a":{"url":%q,"kinds":["node.drained"]}}}`, backend.URL)
-	if code, body, _ := edges[1].api("PUT", newKey, newValue); code != http.StatusConflict || !strings.Contains(body, "needs feature level 12; nodes old-1") {
-		t.Errorf("a new value beside old nodes: %d %s", code, body)
-	}
 
 	w := &clusterWriter{acknowledged: map[string]string{}}
 	for _, n := range []*clusterNode{first, third, edges[0]} {
@@ -118,10 +112,6 @@ func TestRollingUpgrade(t *testing.T) {
 		tasks.Wait()
 	}
 	writeEverywhere(t, all, "all-new")
-	testutil.Eventually(t, "the new value is accepted", func() bool {
-		code, _, _ := edges[0].api("PUT", newKey, newValue)
-		return done(code)
-	})
 	for _, n := range all {
 		w.check(t, n)
 	}

@@ -26,7 +26,7 @@ type Change struct {
 	Now                       time.Time
 	// Requirements are the requirements of After, and RequirementsBefore the requirements of Before.
 	Requirements, RequirementsBefore *requirement.Set
-	// HasOlderNodes is set if a node of the previous release is a member. It doesn't protect paths from other routes.
+	// HasOlderNodes is set if a member is below spec.ProtectionLevel, and so protects paths by another rule.
 	HasOlderNodes bool
 	// Writer is set if the author's API token is limited to certain keys.
 	Writer *plan.Writer

@@ -11,7 +11,6 @@ import (
 	"grapevine/gateway/auth/accessrule"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/plan/selection"
-	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
@@ -19,21 +18,6 @@ import (
 
 // This file tells operators which routes protect the paths of others, and finds the writes that end such a protection or need a
 // decision. The protection itself needs no review, because package selection applies it to each request.
-
-// protectingGuard returns a guard that binds a request only because it protects its path, or nil. d is the decision for the request.
-func protectingGuard(t *selection.Table, q *routing.Request, d selection.Result) *plan.Route {
-	if d.Guard == nil || d.Closed == selection.Protected {
-		return d.Guard
-	}
-	without := t.WithoutProtections()
-	others := slices.Collect(without.Decide(q, without.Match(q)).Guards())
-	for guard := range d.Guards() {
-		if !slices.Contains(others, guard) {
-			return guard
-		}
-	}
-	return nil
-}
 
 // shownPath returns the path of a sample for people, without the segments that stand for any.
 func (p protectedSample) shownPath() string {
@@ -47,7 +31,7 @@ func (p protectedSample) shownHost() string { return strings.Replace(string(p.Ho
 // inheritedAccess finds the routes whose requests newly get the checks of another route, or 404 in its place.
 func inheritedAccess(c *Change) (found []effect) {
 	for _, p := range c.protectedSamples().list {
-		guard := protectingGuard(&c.RoutesAfter, p.Request, p.after)
+		guard := p.after.Protector
 		hadGuard := func(old *plan.Route) bool { return old.Key == c.earlierKey(guard.Key) }
 		wasSame := guard != nil && p.before.Route != nil && p.before.Route.Key == c.earlierKey(p.route.Key) && p.before.Closed == p.after.Closed
 		if guard == nil || (wasSame && slices.ContainsFunc(slices.Collect(p.before.Guards()), hadGuard)) {
@@ -203,20 +187,18 @@ const (
 
 // Guards returns the ids of some routes whose checks or 404 the requests of another route get, by the key of that route.
 func Guards(c Change) map[string][]string {
-	return sampleGuards(&c, func(_ *routing.Request, d selection.Result) []*plan.Route { return slices.Collect(d.Guards()) })
+	return sampleGuards(&c, func(d selection.Result) []*plan.Route { return slices.Collect(d.Guards()) })
 }
 
 // ProtectedRoutes returns the sorted keys of the routes that have a guard only because it protects a path. Unlike Guards, it leaves
 // out the routes that inherit their checks in any case, as with inheritAccess.
 func ProtectedRoutes(c Change) []string {
-	guards := sampleGuards(&c, func(q *routing.Request, d selection.Result) []*plan.Route {
-		return xslices.Except([]*plan.Route{protectingGuard(&c.RoutesAfter, q, d)}, nil)
-	})
+	guards := sampleGuards(&c, func(d selection.Result) []*plan.Route { return xslices.Except([]*plan.Route{d.Protector}, nil) })
 	return slices.Sorted(maps.Keys(guards))
 }
 
 // sampleGuards returns the ids of some routes that guardsOf returns for the sample requests of another route, by the key of that route.
-func sampleGuards(c *Change, guardsOf func(*routing.Request, selection.Result) []*plan.Route) map[string][]string {
+func sampleGuards(c *Change, guardsOf func(selection.Result) []*plan.Route) map[string][]string {
 	guards := map[string][]string{}
 	s := newSampler(c)
 	s.work = math.MaxInt
@@ -232,8 +214,8 @@ func sampleGuards(c *Change, guardsOf func(*routing.Request, selection.Result) [
 			if len(guards[r.Key]) >= maxGuards {
 				break
 			}
-			for q, d := range s.requestsFor(r, near) {
-				for _, guard := range guardsOf(q, d) {
+			for _, d := range s.requestsFor(r, near) {
+				for _, guard := range guardsOf(d) {
 					if guard.Key != r.Key && !slices.Contains(guards[r.Key], guard.ID) && len(guards[r.Key]) < maxGuards {
 						guards[r.Key] = append(guards[r.Key], guard.ID)
 					}

@@ -100,10 +100,6 @@ func openings(c *Change) (found []opening, gaveUp bool) {
 	if !protectsBackends(c.Before) {
 		return found, gaveUp
 	}
-	if c.HasOlderNodes { // these serve the requests that only rule 10 protects
-		c = new(*c)
-		c.RoutesBefore, c.RoutesAfter = *c.RoutesBefore.WithoutProtections(), *c.RoutesAfter.WithoutProtections()
-	}
 	s := newSampler(c)
 	loss := func(from, to *plan.Route) string {
 		if !s.escapes(from, to) {

@@ -73,7 +73,7 @@ func (p *planner) weighRecord(f, before *Service, seen ServiceState) ServiceStat
 	case e.Source == fromRecord && stored.value == nil: // the leader has forgotten the service
 		*e = ending{}
 		return ServiceStopped
-	case stored.Down && stored.Ended == 0 && stored.rev != e.Known: // a leader of level 11 stores no time
+	case stored.Down && stored.Ended == 0 && stored.rev != e.Known: // the stored records of 30d60375 have no time
 		e.Known, f.elected, seen = stored.rev, stored.definition, ServiceDown
 	}
 	if e.Source != "" || seen == ServiceDown {

@@ -16,10 +16,10 @@ type Maintenance struct {
 	RetryAfter     Duration  `json:"retryAfter,omitzero" access:"none" owner:"none" range:"1s..168h" default:"30s" doc:"when the client should try again"`
 	Grace          *Duration `json:"grace,omitzero" access:"none" owner:"none" range:"0s..24h" default:"30s" doc:"how long requests and connections in flight may continue"`
 	DrainPerSecond int       `json:"drainPerSecond,omitzero" access:"none" owner:"none" range:"1..1000000" doc:"how many WebSockets and event streams each node ends in a second, after the grace period or with endStreams, so that not all clients return at the same time; absent: all at once"`
-	From           Time      `json:"from,omitzero" access:"none" owner:"none" since:"12" doc:"only for a planned maintenance, which needs it and until: when it begins"`
+	From           Time      `json:"from,omitzero" access:"none" owner:"none" doc:"only for a planned maintenance, which needs it and until: when it begins"`
 	Until          Time      `json:"until,omitzero" access:"none" owner:"none" doc:"when it ends automatically"`
 	Allow          []CIDR    `json:"allow,omitzero" access:"none" owner:"none" doc:"client addresses that are not affected"`
-	AllowReads     bool      `json:"allowReads,omitzero" access:"none" owner:"none" since:"12" doc:"serve GET, HEAD and OPTIONS as usual, except WebSockets and other upgrades"`
+	AllowReads     bool      `json:"allowReads,omitzero" access:"none" owner:"none" doc:"serve GET, HEAD and OPTIONS as usual, except WebSockets and other upgrades"`
 	Body           string    `json:"body,omitzero" access:"none" owner:"none" doc:"body of the response, instead of the default one"`
 	Hold           Duration  `json:"hold,omitzero" access:"none" owner:"none" range:"1ms..5m" doc:"only for a cluster: how long each request waits for the end of the maintenance before it gets 503; absent: it gets 503 at once"`
 	EndStreams     bool      `json:"endStreams,omitzero" access:"none" owner:"none" doc:"end WebSockets, and event streams in answer to a GET, without the grace period; drainPerSecond still applies"`

@@ -10,9 +10,6 @@ import (
 // This file has the routes that are only settings, such as {timeout: 2m}. They apply to the route that the service with their id
 // announces.
 
-// settingsLevel is the first feature level that reads such a route.
-const settingsLevel = 12
-
 // MaxReach limits the hosts of a Reach, and its paths.
 const MaxReach = 100
 

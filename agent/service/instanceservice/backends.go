@@ -38,7 +38,7 @@ func (s *Reporter) CheckBackends(c *operation.Call, ids []string, local bool) (n
 // backends. It hides the ids and addresses of the clusters for which owns returns false.
 func (all Reports) backendNotices(owns func(cluster string) bool) (notices []spec.Fault) {
 	addresses, gateways := map[string][]string{}, map[string][]string{} // by cluster
-	unsure := slices.Concat(all.Silent, all.Old)
+	unsure := slices.Clone(all.Silent)
 	for _, g := range all.Gateways {
 		if g.Tried == nil || g.Tried.Partial {
 			unsure = append(unsure, g.Name)

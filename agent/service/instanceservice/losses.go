@@ -20,8 +20,6 @@ type Removal struct {
 	Stays func(node string) bool
 	// Done means that the instances are out already, so that they may have lost the election for that reason.
 	Done bool
-	// ToleratesErrors lets an instance count that only answers with errors.
-	ToleratesErrors bool
 }
 
 func (r Removal) stays(node string) bool { return r.Stays == nil || r.Stays(node) }
@@ -91,7 +89,7 @@ func (r Removal) isIdleStandby(leaving sighting, others []sighting) bool {
 func (r Removal) working(leaving sighting, others []sighting) (working []sighting, why string) {
 	for _, s := range others {
 		problem := cmp.Or(s.Out, s.Down)
-		if !r.ToleratesErrors && leaving.Failing == "" { // if both fail, the cause is elsewhere
+		if leaving.Failing == "" { // if both fail, the cause is elsewhere
 			problem = cmp.Or(problem, s.Failing)
 		}
 		if !r.stays(s.Owner) {

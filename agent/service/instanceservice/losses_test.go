@@ -75,14 +75,12 @@ func TestLossesOnTwoGateways(t *testing.T) {
 	for name, c := range map[string]struct {
 		otherOnG, otherOnH reported
 		leavingNode        string
-		toleratesErrors    bool
 		want               string
 	}{
 		"one can't reach the other":       {otherOnH: down(), want: "shop (b, for gateway h: it is ejected)"},
 		"that one leaves":                 {otherOnH: down(), leavingNode: "h"},
 		"only a leaving one reaches it":   {otherOnG: down(), leavingNode: "h", want: "shop (b, for gateway g: it is ejected)"},
 		"failures count on all":           {otherOnH: failing(), leavingNode: "h", want: "shop (b, for gateway g: it fails)"},
-		"failures are tolerated":          {otherOnH: failing(), toleratesErrors: true},
 		"the other's node leaves as well": {leavingNode: "b", want: "shop (b, for gateway g: its node is drained, or doesn't answer)"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -92,7 +90,6 @@ func TestLossesOnTwoGateways(t *testing.T) {
 			}}
 			r := removalOf("a")
 			r.Stays = func(node string) bool { return node != c.leavingNode }
-			r.ToleratesErrors = c.toleratesErrors
 			wantLosses(t, all, r, c.want)
 		})
 	}

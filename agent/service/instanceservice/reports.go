@@ -2,7 +2,6 @@ package instanceservice
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -75,7 +74,6 @@ type GatewayReport struct {
 type Reports struct {
 	Gateways []GatewayReport `json:"gateways" doc:"the answers"`
 	Silent   []string        `json:"silent,omitempty" doc:"the names of the gateways that have not answered"`
-	Old      []string        `json:"old,omitempty" doc:"the names of the gateways whose release has no reports"`
 }
 
 // Reporter asks the gateways for their reports, and answers for the gateway of its node.
@@ -156,15 +154,12 @@ func (s *Reporter) Ask(ctx context.Context, q Question) (all Reports) {
 		}
 	})
 	for i, m := range gateways {
-		switch {
-		case errors.Is(errs[i], peer.ErrUnknownCall):
-			all.Old = append(all.Old, m.Name)
-		case errs[i] != nil:
+		if errs[i] != nil {
 			all.Silent = append(all.Silent, m.Name)
-		default:
-			reports[i].Node, reports[i].Name, reports[i].ReadOnly = m.ID, m.Name, m.ReadOnly
-			all.Gateways = append(all.Gateways, reports[i])
+			continue
 		}
+		reports[i].Node, reports[i].Name, reports[i].ReadOnly = m.ID, m.Name, m.ReadOnly
+		all.Gateways = append(all.Gateways, reports[i])
 	}
 	return all
 }

@@ -107,14 +107,14 @@ func (t *StartTrial) Judge(all Reports, elapsed time.Duration) Verdict {
 	}
 	verdict := t.judgeRequests(down, hasSibling, elapsed)
 	if verdict.Outcome == Passed && len(leftOut) > 0 {
-		verdict.Why += "; not counted are the requests at read-only, silent or older gateways: " + escape.CutList(leftOut, 5)
+		verdict.Why += "; not counted are the requests at read-only or silent gateways: " + escape.CutList(leftOut, 5)
 	}
 	return verdict
 }
 
 // leftOut returns the names of the gateways whose requests a trial doesn't count.
 func (all Reports) leftOut() []string {
-	names := slices.Concat(all.Silent, all.Old)
+	names := slices.Clone(all.Silent)
 	for _, g := range all.Gateways {
 		if g.ReadOnly {
 			names = append(names, g.Name)
@@ -130,10 +130,7 @@ func (t *StartTrial) ownOf(seen []sighting) []sighting {
 // judgeAbsence returns the verdict for a round in which no gateway reports the instance.
 func (t *StartTrial) judgeAbsence(all Reports, elapsed time.Duration) Verdict {
 	isOver := elapsed >= t.Length+overtime
-	onlyOldGateways := len(all.Old) > 0 && len(all.Silent) == 0 && (len(all.Gateways) == 0 || isOver)
 	switch {
-	case onlyOldGateways && !t.seen:
-		return Verdict{Unknown, "the gateways run the previous release"}
 	case t.Watch && t.seen && len(all.Gateways) > 0 && elapsed >= t.seenAt+returnWithin:
 		return Verdict{Failed, "it has ended"}
 	case isOver && (!t.seen || elapsed >= t.seenAt+returnWithin):

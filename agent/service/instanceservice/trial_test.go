@@ -101,7 +101,6 @@ func TestVerdictsOfTrials(t *testing.T) {
 			s.service.DefaultVersion, s.old.Version, s.new.Version = "blue", "green", "green"
 			send(s.new, 1, 1, 0)
 		}, want: Passed, at: 10},
-		"old gateways": {second: func(s *site, _ int) { s.Reports = Reports{Old: []string{"a"}} }, want: Unknown},
 		"ends": {second: func(s *site, now int) {
 			if now == 4 {
 				s.new.ID = "another"

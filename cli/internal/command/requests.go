@@ -3,7 +3,6 @@ package command
 import (
 	"encoding/json"
 	"net/url"
-	"strings"
 
 	"grapevine/agent/operation"
 	"grapevine/agent/operation/endpoint"
@@ -21,14 +20,6 @@ func (s *Session) Change(r Request, document, answer any) error {
 		r.Body = body
 	}
 	return s.Fetch(r, answer)
-}
-
-// ExplainAccept returns err, or a failure that offers an alternative if the agent is too old for the --accept of a drain.
-func (s *Session) ExplainAccept(err error, alternative string) error {
-	if !strings.Contains(err.Error(), `unknown field "accept"`) {
-		return err
-	}
-	return Failed("--accept needs feature level 12, and %s runs an earlier release: upgrade it, or %s", s.AgentAddress(), alternative)
 }
 
 // Fetch sends a request, and decodes the response into answer. If a gateway has answered in place of the agent, it says so once,

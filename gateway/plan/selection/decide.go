@@ -74,12 +74,20 @@ type Result struct {
 	Decision
 	// Rule is the rule of Route, or nil.
 	Rule *routing.Rule
+	// Protector is the guard that only rule 10 has added, or nil. Of several, it is the one with the widest path.
+	Protector *plan.Route
 	// Claim is a configured route that has priority over all generated routes for this request (rule 1), or nil.
 	Claim *plan.Route
 	// Evading is the more open route that matches the path as it is spelled, if the decision was made for the path in lower case.
 	Evading *plan.Route
 	// Err is set if servers may read the request in different ways, see routing.Match. It must then be refused.
 	Err error
+}
+
+// replace discards the decision of r for another one.
+func (r *Result) replace(rule *routing.Rule, d Decision) {
+	r.Rule, r.Decision = rule, d
+	r.Protector = nil
 }
 
 // Decide returns how a request is served, given m, the route that matches it. Schedules are compared with q.Now(). It applies
@@ -133,7 +141,7 @@ func (t *Table) decideAsSpelled(q *routing.Request, m routing.Match) (r Result) 
 		if service == nil {
 			break
 		}
-		r.Rule, r.Decision = service, Decision{Route: RouteOf(service)}
+		r.replace(service, Decision{Route: RouteOf(service)})
 	}
 	if r.Err != nil {
 		return r
@@ -141,7 +149,7 @@ func (t *Table) decideAsSpelled(q *routing.Request, m routing.Match) (r Result) 
 
 	// 8. A restricted route that is outside its schedule closes its paths.
 	if inactive := t.inactiveRoute(q, &r); inactive != nil {
-		r.Rule, r.Decision = nil, Decision{Route: inactive, Closed: Inactive}
+		r.replace(nil, Decision{Route: inactive, Closed: Inactive})
 	}
 	return r
 }

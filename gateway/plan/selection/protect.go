@@ -49,7 +49,7 @@ func (t *Table) protect(q *routing.Request, r *Result, e *exposure) {
 	if e.anyHost != nil && r.Closed == Open && !hasCheckingGuard(r.Decision) {
 		// The guard's own checks would send a site's cookies to another site's service, so the path is closed instead.
 		if guard := e.guardOfOtherHost(q, forwarded, depth, public); guard != nil {
-			r.Decision = Decision{Route: r.Route, Guard: guard.route, Closed: Protected}
+			r.closeFor(guard.route)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func (t *Table) applyRivals(q *routing.Request, r *Result, e *exposure, rivals [
 		case p.absent && !p.off && (p.narrower == 0 || t.hasTwin(q, e, p.protection)):
 			isRepeated = true
 		case p.absent:
-			r.Decision = Decision{Route: r.Route, Guard: p.route, Closed: Protected}
+			r.closeFor(p.route)
 			return nil
 		case p.checks || p.byDefault:
 			t.addGuard(r, p.route)
@@ -177,6 +177,12 @@ func (e *exposure) guardOfOtherHost(q *routing.Request, forwarded []byte, depth 
 	return nil
 }
 
+// closeFor answers the request with 404, because the guard that protects its path doesn't exist for it.
+func (r *Result) closeFor(guard *plan.Route) {
+	r.Decision = Decision{Route: r.Route, Guard: guard, Closed: Protected}
+	r.Protector = guard
+}
+
 // addGuard adds a guard and its quotas to r, unless r has it already.
 func (t *Table) addGuard(r *Result, guard *plan.Route) {
 	for known := range r.Guards() {
@@ -184,6 +190,7 @@ func (t *Table) addGuard(r *Result, guard *plan.Route) {
 			return
 		}
 	}
+	r.Protector = guard
 	if r.Guard == nil {
 		r.Guard = guard
 	} else {

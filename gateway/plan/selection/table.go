@@ -67,13 +67,6 @@ func (t *Table) HasRules() bool {
 // EvadesLimits reports whether a path might evade a rate limit by its capitals.
 func (t *Table) EvadesLimits(path []byte) bool { return t.Plan.Counts.Limited > 0 && hasCapitals(path) }
 
-// WithoutProtections returns a table that decides without rule 10, as nodes of the previous release do.
-func (t *Table) WithoutProtections() *Table {
-	without := *t
-	without.Protections = nil
-	return &without
-}
-
 // Match returns the first rule whose host, path and conditions fit a request.
 func (t *Table) Match(q *routing.Request) routing.Match {
 	if t.OpenAPI == nil {

@@ -227,15 +227,3 @@ func TestTokenProtectsOnlyItsOwnPaths(t *testing.T) {
 		wantRefusal(s.Fixture, c.writer, strings.TrimPrefix(string(op.Key), "gateway/"), string(op.Value), c.want)
 	}
 }
-
-// A node of feature level 11 serves a route inside a protected one to strangers.
-func TestWritesAreReviewedForOlderNodes(t *testing.T) {
-	s := startProtectedSite(t, "admin ADMIN, KEY, APP")
-	for _, hasOlderNodes := range []bool{false, true} {
-		change := s.preview("export path: /admin/export, APP")
-		change.HasOlderNodes = hasOlderNodes
-		if got := analysis.Refusals(change); (len(got) > 0) != hasOlderNodes {
-			t.Errorf("with older nodes: %t: got the refusals %v", hasOlderNodes, got.Notices())
-		}
-	}
-}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"grapevine/gateway"
+	"grapevine/gateway/exchange"
 	"grapevine/gateway/gatewaytest"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv/ephemeral"
@@ -79,5 +80,31 @@ func TestBackendsAt(t *testing.T) {
 	a.Put("gateway/maintenance", `{"enabled":true}`)
 	if got := backendsAt("127.0.0.1"); len(got) > 0 {
 		t.Errorf("under maintenance: got %q", got)
+	}
+}
+
+// oneSubscription is a server with one subscription.
+type oneSubscription exchange.Subscription
+
+func (s *oneSubscription) Abort(match func(by any, client netip.Addr) bool) int {
+	if match((*exchange.Subscription)(s), netip.Addr{}) {
+		return 1
+	}
+	return 0
+}
+
+func TestDrainSparesTheSubscriptionsOfALastResortThatServes(t *testing.T) {
+	t.Parallel()
+	a := gatewaytest.AnnounceTo(t, gatewaytest.Start(t, ""))
+	address := gatewaytest.Backend(t, "a")
+	drainOnHost(a, address, "lastResort", "true")
+	server := a.Gateway.ToDraining(&oneSubscription{Cluster: "r", Destination: address}, a.Gateway.Instances()[0].Owner)
+	all := func(any, netip.Addr) bool { return true }
+	if server.Abort(all) != 0 {
+		t.Error("the subscription was ended, although its client can only return to the same instance")
+	}
+	a.Announce("r/b", "/r", gatewaytest.Backend(t, "b"))
+	if server.Abort(all) != 1 {
+		t.Error("the subscription was spared, although another instance can take it")
 	}
 }

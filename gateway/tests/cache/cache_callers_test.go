@@ -194,7 +194,4 @@ func TestZeroLifetimeStoresOnlyResponsesWithTheirOwn(t *testing.T) {
 	s.want("2", "", "/", modified)
 	s.want("3", "stored", "/own", fresh)
 	s.want("3", "hit", "/own", fresh)
-	if parts := spec.NewerParts("gateway/routes/r", []byte(`{"path":"/","cluster":"c","cache":{"lifetime":"0s"}}`)); len(parts) != 1 {
-		t.Errorf("got the newer parts %v, want cache.lifetime", parts)
-	}
 }

@@ -60,7 +60,7 @@ func (r Release) File(t testing.TB, name string) string {
 // commits has the commit of each release, by its feature level.
 var commits = []string{
 	"d12cb4c", "8c76434a", "1518b88f", "ea05ba83", "6a819fd8", "0410ce16", "c6fdca9b", "71d475a0", "5ab24338", "b2459f8d", "8252664c",
-	"30d60375",
+	"30d60375", "83047600",
 }
 
 // At returns the release with a feature level.

@@ -56,7 +56,7 @@ func fieldsOf(t reflect.Type) (fields []field) {
 	return fields
 }
 
-// isNew reports whether the last release lacks the field. A tag such as "12:a" means that only a value is new.
+// isNew reports whether the last release lacks the field. A tag such as "13:a" means that only a value is new.
 func (f field) isNew() bool {
 	since := f.Tag.Get("since")
 	return since != "" && !strings.Contains(since, ":")
