@@ -114,10 +114,13 @@ func (r *route) protectedAs(x *exchange.Exchange) (ids []string) {
 		return r.verified(x).memo.ProtectedAs(set, r.target(x).Planned)
 	}
 	p := tableOf(x).plan
-	for _, c := range p.ClustersOf(r.planned) {
-		own := x.Clusters[c.ID]
-		if x.Cluster == "" || x.Cluster == plan.IDOf(own) {
-			ids = slices.Concat(ids, set.ProtectedAs(c), set.ProtectedAs(p.Results.Get(own).GetCluster()))
+	deliveries := p.TenantDeliveries(r.planned, x.Clusters)
+	if x.Cluster == "" && x.Clusters != nil {
+		deliveries = append(deliveries, p.Deliveries(r.planned, plan.Direct)...)
+	}
+	for _, d := range deliveries {
+		if x.Cluster == "" || x.Cluster == d.ID {
+			ids = slices.Concat(ids, set.ProtectedAs(d.Replaces), set.ProtectedAs(d.Cluster))
 		}
 	}
 	return ids

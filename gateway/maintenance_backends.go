@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync/atomic"
 
-	"grapevine/gateway/analysis"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/upstream"
 	"grapevine/internal/base/xslices"
@@ -60,7 +59,7 @@ func (t *Table) clustersBehind(ids []string) (clusters []string) {
 		}
 		if id == "" {
 			for _, v := range t.plan.Results.Under(plan.RoutePrefix) {
-				clusters = append(clusters, analysis.ReceiverIDs(t.plan, v.Route)...)
+				clusters = append(clusters, t.plan.ReceiverIDs(v.Route)...)
 			}
 		}
 	}

@@ -3,7 +3,6 @@ package gateway
 import (
 	"slices"
 
-	"grapevine/gateway/analysis"
 	"grapevine/gateway/maintenance"
 	"grapevine/gateway/plan"
 	"grapevine/internal/base/xslices"
@@ -45,7 +44,7 @@ func (t *Table) IsSwitchedAway(id string) bool {
 
 // receiversOf returns the ids of the clusters that get requests of the route with a key.
 func (t *Table) receiversOf(key string) []string {
-	return analysis.ReceiverIDs(t.plan, t.plan.Results.Get(key).GetRoute())
+	return t.plan.ReceiverIDs(t.plan.Results.Get(key).GetRoute())
 }
 
 // NonReadsInFlight is like InFlight, but leaves out the reads, which go on during a maintenance with allowReads.

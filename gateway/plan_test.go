@@ -16,6 +16,7 @@ import (
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/upstream"
+	"grapevine/internal/base/xslices"
 	"grapevine/internal/testing/testseed"
 	"grapevine/kv"
 )
@@ -120,6 +121,7 @@ func TestPlanFromChanges(t *testing.T) {
 			anew := plan.New(nil, static, store.View(), g.environment())
 			g.refresh()
 			samePlan(t, g.live, anew)
+			checkBackendIndex(t, g.live)
 			table, _ := New(Options{}).compile(nil, anew)
 			sameTable(t, g.Table(), table)
 			checkReferences(t, g)
@@ -155,6 +157,34 @@ func samePlan(t *rapid.T, got, want *plan.Plan) {
 	}
 	if !reflect.DeepEqual(got.Settings.Timeouts, want.Settings.Timeouts) {
 		t.Fatalf("timeouts %+v; want %+v", got.Settings.Timeouts, want.Settings.Timeouts)
+	}
+}
+
+// checkBackendIndex compares the answers of a plan's index with those of a scan of all its keys.
+func checkBackendIndex(t *rapid.T, p *plan.Plan) {
+	t.Helper()
+	for _, backend := range []string{"h:1", "h:2", "h:3", "h:8", "h:9", "s", "x", "y", "z"} {
+		clusters, sets, replacements := []string{backend}, []string(nil), []string{backend}
+		for _, v := range p.Results.Under("") {
+			if slices.Contains(v.Cluster.Endpoints(), backend) {
+				clusters = append(clusters, v.Cluster.ID)
+			}
+			if r := v.OperatorsRoute(); r != nil && r.DecidesAccess() && slices.Contains(p.Deliveries(r, plan.Configured).Listed(), backend) {
+				sets = append(sets, r.BackendSet())
+			}
+			if v.Tenant != nil && v.Tenant.Replacements[backend] != "" && p.Settings.Tenancy != nil {
+				replacements = append(replacements, plan.IDOf(v.Tenant.Replacements[backend]))
+			}
+		}
+		want := func(what string, got, want []string) {
+			if got, want := xslices.Distinct(got), xslices.Distinct(want); !slices.Equal(got, want) {
+				t.Fatalf("%s at %s: got %v, want %v", what, backend, got, want)
+			}
+		}
+		want("clusters", p.WithClusters([]string{backend}), clusters)
+		want("sets", p.BackendSetsAt([]string{backend}), sets)
+		route := &plan.Route{Spec: &spec.Route{Cluster: spec.ClusterID(backend)}}
+		want("replacements", p.Deliveries(route, plan.Configured|plan.OfTenant).IDs(), replacements)
 	}
 }
 

@@ -46,7 +46,7 @@ func (c *compiler) newSplit(planned *plan.Route, before *split) *split {
 		cluster := c.plan.Resolve(planned.Split[i])
 		p := part{id: cluster.ID, sticky: share.Sticky, headers: routing.NewMatches(share.Headers), cookies: routing.NewMatches(share.Cookies)}
 		target := balance.Target{Address: cluster.ID}
-		if cluster.ClosedTo(planned) == "" && (!share.Optional || cluster.CanServe(cluster.Destinations)) {
+		if cluster.ClosedTo(planned) == "" && (!share.Optional || cluster.HasDestination()) {
 			target.Weight, p.weighted = share.Weight, share.Weight > 0
 			p.cluster = c.handleOf(cluster.Ref, nil)
 			p.forwardPolicy = upstream.NewPolicy(c.plan.Settings, planned, cluster.Policy)

@@ -28,7 +28,9 @@ type bypassSearch struct {
 	changed  map[string]*plan.Route // the changed routes, by key
 	reported map[bypass]bool
 	compared map[comparison]bool
-	skipped  bool // it has skipped a route with allowAnonymous, so the strict search must run too
+	// ofCluster has the parts of the results of comparedBackends.
+	ofCluster map[*plan.Cluster][]string
+	skipped   bool // it has skipped a route with allowAnonymous, so the strict search must run too
 }
 
 // bypass identifies a finding, so that it is reported once. It has the keys of an open route and of the guard. open is "" for the

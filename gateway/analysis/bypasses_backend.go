@@ -3,7 +3,6 @@ package analysis
 import (
 	"bytes"
 	"cmp"
-	"iter"
 	"slices"
 	"strings"
 
@@ -28,24 +27,26 @@ type entrance struct {
 	checks *checks
 }
 
-// backendsOf yields the backends of a route: the ids of its named clusters, and the endpoints of their destinations.
-func backendsOf(p *plan.Plan, r *plan.Route) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for _, c := range p.ClustersOf(r) {
-			if c.Named && !yield(c.ID) {
-				return
-			}
-			for _, d := range c.Destinations[:min(len(c.Destinations), maxDestinations)] {
-				if !yield(d.Endpoint()) {
-					return
-				}
-			}
-		}
-	}
-}
+// maxCompared is the number of a cluster's backends at which the search compares its routes with others. Each multiplies the work.
+const maxCompared = 9
 
-// maxDestinations is how many destinations of a cluster are compared with the destinations of other clusters.
-const maxDestinations = 8
+// comparedBackends returns the backends at which the search compares a route with others. Of a large cluster, it takes the first
+// ones that the routes of other clusters reach too.
+func (s *bypassSearch) comparedBackends(r *plan.Route) (backends []string) {
+	for _, d := range s.After.Deliveries(r, plan.Direct) {
+		compared, isKnown := s.ofCluster[d.Cluster]
+		if !isKnown {
+			compared = plan.Deliveries{d}.Reached()
+			if len(compared) > maxCompared {
+				isAlone := func(backend string) bool { return backend != d.ID && !s.sharesEndpoint(d.Cluster, backend) }
+				compared = xslices.First(slices.DeleteFunc(compared, isAlone), maxCompared)
+			}
+			s.ofCluster[d.Cluster] = compared
+		}
+		backends = append(backends, compared...)
+	}
+	return backends
+}
 
 // startAtBackend returns the prefix that all paths of a route have when the backend receives them, in lower case and with a final
 // slash.
@@ -123,10 +124,11 @@ func matchesPath(r *plan.Route, path string) bool {
 func (s *bypassSearch) entrances() (list []entrance, routes map[entrance][]*plan.Route) {
 	shared := map[string]string{} // by backend, the beginning that the paths of all changed routes have
 	searches := pathSearches{}
+	s.ofCluster = map[*plan.Cluster][]string{}
 	for _, r := range s.changed {
-		searches.add(backendsOf(s.After, r), r.PathStarts())
-		start := startAtBackend(r.Spec)
-		for backend := range backendsOf(s.After, r) {
+		backends, start := s.comparedBackends(r), startAtBackend(r.Spec)
+		searches.add(backends, r.PathStarts())
+		for _, backend := range backends {
 			shared[backend] = cmp.Or(shared[backend], start)
 			if shared[backend] != start {
 				shared[backend] = "/"
@@ -136,7 +138,7 @@ func (s *bypassSearch) entrances() (list []entrance, routes map[entrance][]*plan
 	routes = map[entrance][]*plan.Route{}
 	for _, key := range s.routesFound(searches.withClusters(s.Change)) {
 		v := s.After.Results.Get(key)
-		for backend := range backendsOf(s.After, v.Route) {
+		for _, backend := range s.comparedBackends(v.Route) {
 			wanted := shared[backend]
 			if wanted == "" {
 				continue

@@ -59,8 +59,6 @@ type Change struct {
 	linter  *linter
 	// neighbors has an index for each trie that near has searched.
 	neighbors map[*routing.Trie]*routing.Neighbors
-	// unlisted caches the results of plan.Plan.UnlistedEndpoints.
-	unlisted map[*plan.Plan]map[string][]string
 
 	protected  *protectedSamples // the cached result of protectedSamples
 	edited     *[]plan.Change    // the cached result of edits

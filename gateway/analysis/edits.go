@@ -44,7 +44,7 @@ func (c *Change) apartFromOthers() func(was, is *plan.Cluster) bool {
 // sharesEndpoint reports whether the routes of another cluster reach an endpoint of a cluster, before or after the change.
 func (c *Change) sharesEndpoint(cluster *plan.Cluster, endpoint string) bool {
 	return slices.ContainsFunc([]*plan.Plan{c.Before, c.After}, func(p *plan.Plan) bool {
-		backends := c.withClusters(p, []string{endpoint})
+		backends := p.WithClusters([]string{endpoint})
 		if cluster.Named {
 			return p.HasRoutesAt(xslices.Except(backends, cluster.ID), "")
 		}

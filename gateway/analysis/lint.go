@@ -37,7 +37,6 @@ type linter struct {
 	access        func() *ipfilter.Filter
 	tenantHosts   func() tenantHosts
 	passwordUsers func() map[string]bool
-	ownClusters   func() map[string][]string
 	hasRoutes     func() bool // whether the change includes a route
 	key           string      // the key whose value is being checked
 	found         spec.Faults // what the current rule has found
@@ -49,7 +48,6 @@ func newLinter(c *Change) *linter {
 	s.access = sync.OnceValue(s.accessFilter)
 	s.tenantHosts = sync.OnceValue(s.hostsOfTenants)
 	s.passwordUsers = sync.OnceValue(s.routesWithPasswords)
-	s.ownClusters = sync.OnceValue(s.clustersOfTenants)
 	s.hasRoutes = sync.OnceValue(func() bool { return c.touches(plan.RoutePrefix) })
 	return s
 }

@@ -2,6 +2,7 @@ package analysis
 
 import (
 	"fmt"
+	"slices"
 
 	"grapevine/gateway/files"
 	"grapevine/gateway/files/errorpages"
@@ -60,11 +61,12 @@ func (s *linter) closedDownloads(r *plan.Route) {
 		return
 	}
 	for _, c := range s.plan.ClustersOf(r) {
+		replaces := func(d plan.Delivery) bool { return d.Replaces == c }
 		switch {
 		case !c.MayNameFiles(r.Spec.SendFile, false):
 			s.report("sendFile.allowFrom", "", fmt.Sprintf(problem, "an instance that is announced for", c.ID, spec.FromAnnounced))
 			return
-		case !c.MayNameFiles(r.Spec.SendFile, true) && s.ownClustersOn(c) != nil:
+		case !c.MayNameFiles(r.Spec.SendFile, true) && slices.ContainsFunc(s.tenantsDeliveries(r), replaces):
 			s.report("sendFile.allowFrom", "", fmt.Sprintf(problem, "a tenant's own copy of", c.ID, spec.FromTenants))
 			return
 		}

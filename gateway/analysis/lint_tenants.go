@@ -143,29 +143,15 @@ func (h tenantHosts) overlap(host spec.Host) bool {
 	return h.covering[host] || slices.ContainsFunc(covering(host), func(wider spec.Host) bool { return h.own[wider] })
 }
 
-// clustersOfTenants maps the id of a shared cluster to the keys of the clusters that tenants use in its place.
-func (s *linter) clustersOfTenants() map[string][]string {
-	all := map[string][]string{}
-	if s.plan.Settings.Tenancy == nil {
-		return all
-	}
-	for _, tenant := range s.liveTenants {
-		for from, to := range tenant.Clusters {
-			all[string(from)] = append(all[string(from)], plan.ClusterPrefix+string(to))
-		}
-	}
-	return all
-}
-
 // maxTenantComparisons limits a search, because the routes and the tenants can both be many.
 const maxTenantComparisons = 200_000
 
-// ownClustersOn returns the clusters that replace c, or nil once the search has reached its limit.
-func (s *linter) ownClustersOn(c *plan.Cluster) []string {
+// tenantsDeliveries returns the deliveries of a route to the clusters of tenants, or nil once the search has reached its limit.
+func (s *linter) tenantsDeliveries(r *plan.Route) plan.Deliveries {
 	if s.compared > maxTenantComparisons {
 		return nil
 	}
-	own := s.ownClusters()[c.ID]
+	own := slices.DeleteFunc(s.plan.Deliveries(r, plan.Direct|plan.OfTenant), func(d plan.Delivery) bool { return d.Replaces == nil })
 	s.compared += len(own)
 	return own
 }
@@ -175,14 +161,11 @@ func (s *linter) closedToTenant(r *plan.Route) {
 	if len(r.SecretHeaders()) == 0 {
 		return
 	}
-	for _, c := range s.plan.ClustersOf(r) {
-		for _, own := range s.ownClustersOn(c) {
-			v := s.plan.Results.Get(own)
-			if v != nil && v.Cluster != nil && v.Cluster.ClosedTo(r) != v.Cluster.ClosedToTenantOf(r) {
-				s.report("", "", "a tenant with its own cluster receives 503, because the route sends a secret: list it in allowSecrets of that cluster")
-				return
-			}
-		}
+	isClosed := func(d plan.Delivery) bool {
+		return d.Cluster != nil && d.Cluster.ClosedTo(r) != d.Cluster.ClosedToTenantOf(r)
+	}
+	if slices.ContainsFunc(s.tenantsDeliveries(r), isClosed) {
+		s.report("", "", "a tenant with its own cluster receives 503, because the route sends a secret: list it in allowSecrets of that cluster")
 	}
 }
 
@@ -197,10 +180,8 @@ func (s *linter) liveTenants(yield func(string, *spec.Tenant) bool) {
 
 // forwardsTo reports whether a route forwards requests to a cluster. A tenant can replace such a cluster with its own.
 func (s *linter) forwardsTo(cluster string) bool {
-	is := func(c *plan.ClusterRef) bool { return c != nil && c.ID == cluster }
-	for user := range s.plan.Users.Under(cluster + " " + plan.RoutePrefix) {
-		r := s.plan.Results.Get(strings.TrimPrefix(user, cluster+" ")).Route
-		if r != nil && (is(r.Cluster) || slices.ContainsFunc(r.Split, is) || (r.Spec.Mirror != nil && string(r.Spec.Mirror.Cluster) == cluster)) {
+	for key := range s.plan.RoutesUsing(plan.ClusterPrefix + cluster) {
+		if slices.Contains(s.plan.Deliveries(s.plan.Results.Get(key).Route, plan.Configured|plan.Mirror).IDs(), cluster) {
 			return true
 		}
 	}

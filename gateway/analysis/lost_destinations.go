@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"grapevine/gateway/plan"
-	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 )
@@ -19,7 +18,7 @@ func lostDestinations(c *Change) []effect {
 	s := newSampler(c)
 	s.strict = true
 	for r := range c.routes(false) {
-		if id := s.strandedAt(r, destinationsOf); id != "" {
+		if id := s.strandedAt(r, (*plan.Cluster).HasDestination); id != "" {
 			s.found = append(s.found, keyEffect(r.Key, fmt.Sprintf("is left without a usable destination in cluster %q", id)))
 		}
 	}
@@ -41,13 +40,13 @@ func withdrawnServices(c *Change) []effect {
 		if fallsBack && inFile.Spec.Cluster != r.Spec.Cluster {
 			continue
 		}
-		remaining := func(cluster *plan.Cluster) []plan.Destination {
+		stillServes := func(cluster *plan.Cluster) bool {
 			if cluster.Replaced() && (fallsBack || isConfigured(r)) { // the file's destinations return
-				return cluster.Destinations
+				return cluster.HasDestination()
 			}
-			return xslices.Without(cluster.Destinations, isWithdrawn)
+			return cluster.CanServe(xslices.Without(cluster.Destinations, isWithdrawn))
 		}
-		if s.strandedAt(r, remaining) != "" && s.strandedAt(r, destinationsOf) == "" {
+		if s.strandedAt(r, stillServes) != "" && s.strandedAt(r, (*plan.Cluster).HasDestination) == "" {
 			s.found = append(s.found, keyEffect(announceKey, fmt.Sprintf("withdraws the running instances that serve route %q", r.ID), r.Key))
 		}
 	}
@@ -84,29 +83,25 @@ func (c *Change) withdraws(i *plan.Instance) bool {
 	return !(plan.Announcer{}).MayAnnounce(after, route, i.Spec) && !slices.ContainsFunc(after.Grants, holderStays)
 }
 
-func destinationsOf(cluster *plan.Cluster) []plan.Destination { return cluster.Destinations }
-
 // strandedAt returns the id of a cluster of r that has no usable destination, although the same requests were served before the
-// change. It returns "" if there is none. destinations returns the destinations that a cluster will have.
-func (s *sampler) strandedAt(r *plan.Route, destinations func(*plan.Cluster) []plan.Destination) string {
+// change. It returns "" if there is none. canServe says whether a cluster will have one.
+func (s *sampler) strandedAt(r *plan.Route, canServe func(*plan.Cluster) bool) string {
 	old := s.Before.Results.Get(r.Key).GetRoute()
 	if !serves(old) {
 		return ""
 	}
-	worked := func(cluster *plan.Cluster) bool {
-		return cluster.CanServe(cluster.Destinations) && !s.isMaintained(s.Before, cluster.ID)
-	}
-	for _, cluster := range receivers(s.After, r, destinations) {
-		if cluster.Discovery != nil || cluster.CanServe(destinations(cluster)) || s.isMaintained(s.After, cluster.ID) {
+	worked := func(d plan.Delivery) bool { return d.Cluster.HasDestination() && !s.isMaintained(s.Before, d.ID) }
+	for _, d := range s.After.Deliveries(r, plan.Direct).Receiving(canServe) {
+		if d.Cluster.Discovery != nil || canServe(d.Cluster) || s.isMaintained(s.After, d.ID) {
 			continue
 		}
-		earlier := receivers(s.Before, old, destinationsOf)
-		if i := slices.IndexFunc(earlier, func(was *plan.Cluster) bool { return was.ID == cluster.ID }); i >= 0 {
+		earlier := s.Before.Deliveries(old, plan.Direct).Receiving((*plan.Cluster).HasDestination)
+		if i := slices.Index(earlier.IDs(), d.ID); i >= 0 {
 			earlier = earlier[i : i+1]
 		}
 		wasServed := old.RespondsItself() || slices.ContainsFunc(earlier, worked)
 		if wasServed && s.keepsRequests(old, r) {
-			return cluster.ID
+			return d.ID
 		}
 	}
 	return ""
@@ -121,18 +116,4 @@ func (s *sampler) keepsRequests(old, now *plan.Route) bool {
 		}
 	}
 	return false
-}
-
-// receivers returns the clusters that get a route's requests. If no share of a split can get any, it returns all.
-func receivers(p *plan.Plan, r *plan.Route, destinations func(*plan.Cluster) []plan.Destination) (clusters []*plan.Cluster) {
-	for i, share := range r.Spec.Split {
-		cluster := p.Resolve(r.Split[i])
-		if selection.CanChoose(&share) && (!share.Optional || cluster.CanServe(destinations(cluster))) {
-			clusters = append(clusters, cluster)
-		}
-	}
-	if clusters == nil {
-		return p.ClustersOf(r)
-	}
-	return clusters
 }

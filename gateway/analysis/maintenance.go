@@ -85,7 +85,7 @@ func leftHolds(c *Change) (found []effect) {
 	gained := map[string]bool{}
 	for _, change := range c.changes {
 		if change.Old.GetRoute() == nil {
-			for _, id := range ReceiverIDs(c.After, change.Now.GetRoute()) {
+			for _, id := range c.After.ReceiverIDs(change.Now.GetRoute()) {
 				gained[id] = true
 			}
 		}
@@ -94,8 +94,8 @@ func leftHolds(c *Change) (found []effect) {
 		if old := change.Old.GetRoute(); old != nil && old.MovedTo(change.Now.GetRoute()) {
 			continue
 		}
-		now := ReceiverIDs(c.After, change.Now.GetRoute())
-		for _, id := range ReceiverIDs(c.Before, change.Old.GetRoute()) {
+		now := c.After.ReceiverIDs(change.Now.GetRoute())
+		for _, id := range c.Before.ReceiverIDs(change.Old.GetRoute()) {
 			isRenamed := change.Now.GetRoute() == nil && gained[id]
 			if !slices.Contains(now, id) && !isRenamed && c.holds(id) {
 				problem := fmt.Sprintf("leaves cluster %q, but the requests that its maintenance holds will still go there", id)
@@ -104,14 +104,6 @@ func leftHolds(c *Change) (found []effect) {
 		}
 	}
 	return found
-}
-
-// ReceiverIDs returns the ids of the clusters that get requests of a route, which may be nil.
-func ReceiverIDs(p *plan.Plan, r *plan.Route) []string {
-	if r.Forwards() == nil {
-		return nil
-	}
-	return xslices.Map(receivers(p, r, destinationsOf), func(c *plan.Cluster) string { return c.ID })
 }
 
 // holds reports whether a cluster's maintenance has held requests before the change.

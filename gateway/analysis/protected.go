@@ -98,7 +98,7 @@ func (s *sampler) released(p protectedSample) *opening {
 		return nil
 	}
 	isWeakenedOnPurpose := now != nil && (!now.Protects() ||
-		spec.SameRequests(old.Spec, now.Spec) && slices.Equal(s.Before.ListedBackends(old), s.After.ListedBackends(now)))
+		spec.SameRequests(old.Spec, now.Spec) && slices.Equal(s.Before.Deliveries(old, plan.Configured).Listed(), s.After.Deliveries(now, plan.Configured).Listed()))
 	hadNoRoute := p.before.Route == nil && old.Spec.NamesPaths() && !old.Spec.OnDefaultListener() && s.reachesOldBackend(old, p.route)
 	if isWeakenedOnPurpose || !(p.wasBound() || hadNoRoute) || !s.escapesGuard(p) {
 		return nil
@@ -210,7 +210,7 @@ func sampleGuards(c *Change, guardsOf func(selection.Result) []*plan.Route) map[
 		if r == nil || !r.HasContent() {
 			continue
 		}
-		for _, near := range s.guardsAround(r, c.RoutesAfter.Protections, selection.UnnamedHosts) {
+		for _, near := range s.guardsAround(r, &c.RoutesAfter, selection.UnnamedHosts) {
 			if len(guards[r.Key]) >= maxGuards {
 				break
 			}
@@ -230,7 +230,7 @@ func sampleGuards(c *Change, guardsOf func(selection.Result) []*plan.Route) map[
 func UndecidedPaths(c Change) (alarms finding.Alarms) {
 	s := newSampler(&c)
 	s.work = math.MaxInt
-	for _, key := range slices.Compact(slices.Sorted(c.After.RoutesTo(c.RoutesAfter.Protections.HostedBackends()))) {
+	for _, key := range slices.Compact(slices.Sorted(c.After.RoutesTo(c.RoutesAfter.HostedBackends()))) {
 		r := c.After.Results.Get(key).GetRoute()
 		if r == nil || len(r.Spec.Hosts) == 0 || r.StatesAccess() {
 			continue
@@ -247,7 +247,7 @@ func UndecidedPaths(c Change) (alarms finding.Alarms) {
 }
 
 func (s *sampler) firstUndecided(r *plan.Route) *opening {
-	for _, guard := range s.guardsAround(r, s.RoutesAfter.Protections, selection.AllHosts) {
+	for _, guard := range s.guardsAround(r, &s.RoutesAfter, selection.AllHosts) {
 		for q, d := range s.requestsFor(r, guard) {
 			p := protectedSample{Request: q, route: r, undecided: s.RoutesAfter.Undecided(q, d)}
 			if p.undecided != nil && !s.isRequired(p, p.undecided) {

@@ -51,13 +51,13 @@ func (c *Change) protectedSamples() *protectedSamples {
 	}
 	s, edited := newSampler(c), c.editedRoutes()
 	keys := slices.Sorted(maps.Keys(edited))
-	var editedBefore, editedAfter *selection.Protections
+	editedBefore, editedAfter := new(selection.Table), new(selection.Table)
 	hosts := selection.OwnHosts // a lint needs only the guards that conflict
 	if !c.all {
-		editedBefore, editedAfter = selection.Only(c.Before, keys), selection.Only(c.After, keys)
+		editedBefore, editedAfter = c.RoutesBefore.Only(keys), c.RoutesAfter.Only(keys)
 		hosts = selection.AllHosts
 	}
-	exposed := s.exposedBy(keys, map[*plan.Plan]*selection.Protections{c.Before: editedBefore, c.After: editedAfter})
+	exposed := s.exposedBy(keys, editedBefore, editedAfter)
 	if c.Budget == 0 {
 		s.work += samplesPerRelated * len(exposed)
 	}
@@ -68,11 +68,11 @@ func (c *Change) protectedSamples() *protectedSamples {
 		}
 		now := editedAfter
 		if isReached {
-			now = c.RoutesAfter.Protections
+			now = &c.RoutesAfter
 		}
 		guards := slices.Concat(s.guardsAround(r, now, hosts), s.guardsAround(r, editedBefore, hosts))
 		if old := c.Before.Results.Get(key).GetRoute(); edited[key] && !c.all && c.hasMoved(old, r) {
-			guards = append(guards, s.guardsAmong(c.RoutesBefore.Protections.Around(c.Before, old, selection.UnnamedHosts))...)
+			guards = append(guards, s.guardsAmong(c.RoutesBefore.Around(c.Before, old, selection.UnnamedHosts))...)
 		}
 		for _, guard := range guards {
 			if isRefused := s.collectSamples(protectedSample{route: r, guard: guard, guardEdited: edited[guard.Key]}); isRefused {
@@ -86,7 +86,7 @@ func (c *Change) protectedSamples() *protectedSamples {
 
 // hasMoved reports whether a route forwards to other backends after the change. old may be nil.
 func (c *Change) hasMoved(old, now *plan.Route) bool {
-	return sameKey(old, now) && old.HasContent() && !slices.Equal(c.Before.ListedBackends(old), c.After.ListedBackends(now))
+	return sameKey(old, now) && old.HasContent() && !slices.Equal(c.Before.Deliveries(old, plan.Configured).Listed(), c.After.Deliveries(now, plan.Configured).Listed())
 }
 
 // editedRoutes returns the keys of the routes that select, check or forward requests differently after the change.
@@ -113,13 +113,13 @@ func (c *Change) editedRoutes() map[string]bool {
 }
 
 // exposedBy returns the keys of the routes whose protection may change with the edited routes. The value is true if the route may get
-// other requests than before, so that all guards count for it, and not only the edited ones. indexes has the edited guards of each plan.
-func (s *sampler) exposedBy(edited []string, indexes map[*plan.Plan]*selection.Protections) map[string]bool {
+// other requests than before, so that all guards count for it, and not only the edited ones. tables have the edited guards of each plan.
+func (s *sampler) exposedBy(edited []string, tables ...*selection.Table) map[string]bool {
 	exposed := map[string]bool{}
 	searches := pathSearches{}
-	for p, index := range indexes {
-		for guard := range index.Routes() {
-			searches.add(slices.Values(p.ListedBackends(guard)), guardedStarts(guard))
+	for _, t := range tables {
+		for guard := range t.Protections.Routes() {
+			searches.add(t.Plan.Deliveries(guard, plan.Configured).Listed(), guardedStarts(guard))
 			onlyMoves := s.Before.Results.Get(guard.Key) == s.After.Results.Get(guard.Key) // it binds the routes inside it at any backend
 			if guard.Spec.NamesPaths() && !onlyMoves {
 				for _, inside := range s.near(s.RoutesAfter.Served, foldedIgnoringCase(guard), func(*routing.Rule) bool { return true }) {
@@ -151,9 +151,9 @@ func foldedIgnoringCase(guard *plan.Route) *routing.Rule {
 	return rule
 }
 
-// guardsAround returns the routes of an index that may bind r.
-func (s *sampler) guardsAround(r *plan.Route, index *selection.Protections, hosts selection.Hosts) []*plan.Route {
-	return s.guardsAmong(index.Around(s.After, r, hosts))
+// guardsAround returns the routes of a table that may bind r.
+func (s *sampler) guardsAround(r *plan.Route, t *selection.Table, hosts selection.Hosts) []*plan.Route {
+	return s.guardsAmong(t.Around(s.After, r, hosts))
 }
 
 func (s *sampler) guardsAmong(searches []selection.Search) (guards []*plan.Route) {

@@ -8,7 +8,6 @@ import (
 
 	"grapevine/gateway/auth/accessrule"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
@@ -165,36 +164,22 @@ func admitsNobody(r *plan.Route) bool {
 // whose checks apply after the change. If access is inherited, that is not the route that forwards the request.
 func (s *sampler) reachesBackendOf(q *routing.Request, from, to *plan.Route) bool {
 	was, is := routeOf(s.RoutesBefore.Served.Match(q).Rule), routeOf(s.RoutesAfter.Served.Match(q).Rule)
-	reached := s.After.ClustersOf(is)
-	if sameKey(checkedBy(&s.RoutesBefore, q), from) && selection.ShareBackend(s.Before.ClustersOf(was), reached) {
+	reached := s.After.Deliveries(is, plan.Direct)
+	if sameKey(checkedBy(&s.RoutesBefore, q), from) && reached.Meets(s.Before.Deliveries(was, plan.Direct)) {
 		return true
 	}
-	movesAlong := !sameKey(from, to) && selection.ShareBackend(s.After.ClustersOf(s.After.Results.Get(from.Key).GetRoute()), reached)
-	return movesAlong || selection.ShareBackend(s.Before.ClustersOf(from), reached)
+	movesAlong := !sameKey(from, to) && reached.Meets(s.After.Deliveries(s.After.Results.Get(from.Key).GetRoute(), plan.Direct))
+	return movesAlong || reached.Meets(s.Before.Deliveries(from, plan.Direct))
 }
 
 // reachesOldBackend reports whether a route after the change forwards to a backend that old had before it.
 func (c *Change) reachesOldBackend(old, now *plan.Route) bool {
-	return selection.ShareBackend(c.Before.ClustersOf(old), c.After.ClustersOf(now))
+	return c.Before.Deliveries(old, plan.Direct).Meets(c.After.Deliveries(now, plan.Direct))
 }
 
 // sharedBackend reports whether two routes had a backend in common before the change.
 func (c *Change) sharedBackend(a, b *plan.Route) bool {
-	return selection.ShareBackend(c.Before.ClustersOf(a), c.Before.ClustersOf(b))
-}
-
-// allBackendsOf returns the ids of a route's named clusters, and the endpoints of all their destinations. Unlike backendsOf, it
-// has no limit.
-func allBackendsOf(p *plan.Plan, r *plan.Route) (backends []string) {
-	for _, c := range p.ClustersOf(r) {
-		if c.Named {
-			backends = append(backends, c.ID)
-		}
-		for _, d := range c.Destinations {
-			backends = append(backends, d.Endpoint())
-		}
-	}
-	return backends
+	return c.Before.Deliveries(a, plan.Direct).Meets(c.Before.Deliveries(b, plan.Direct))
 }
 
 // tryNewBackends finds the openings in which no request changes its route. For example, an open /admin/export has taken requests
@@ -202,7 +187,7 @@ func allBackendsOf(p *plan.Plan, r *plan.Route) (backends []string) {
 func (s moveSearch) tryNewBackends() {
 	for _, change := range s.edits() {
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
-		if old == nil || now == nil || slices.Equal(allBackendsOf(s.Before, old), allBackendsOf(s.After, now)) {
+		if old == nil || now == nil || slices.Equal(s.Before.Deliveries(old, plan.Direct).Reached(), s.After.Deliveries(now, plan.Direct).Reached()) {
 			continue
 		}
 		own := ruleOf(now)

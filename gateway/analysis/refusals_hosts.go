@@ -117,7 +117,7 @@ func (s *sampler) guardsByBackend(edited []*routing.Rule) (_ *routing.Trie, alik
 			Methods: own.Methods, Headers: own.Headers, Query: own.Query, Clients: own.Clients, Listeners: own.Listeners,
 			ActiveFrom: own.ActiveFrom, ActiveUntil: own.ActiveUntil,
 		}
-		g := group{k.paths, string(spec.Encode(&conditions)), strings.Join(allBackendsOf(s.Before, guard), " ")}
+		g := group{k.paths, string(spec.Encode(&conditions)), strings.Join(s.Before.Deliveries(guard, plan.Direct).Reached(), " ")}
 		if first[g] == nil && g.backends != "" {
 			first[g] = guard
 			trie.Insert(onBackends(s.Before, guard))
@@ -135,7 +135,7 @@ func (s *sampler) guardsByBackend(edited []*routing.Rule) (_ *routing.Trie, alik
 // the routes that have both a backend and a path in common.
 func onBackends(p *plan.Plan, r *plan.Route) *routing.Rule {
 	rule := ruleOf(r)
-	rule.Hosts = allBackendsOf(p, r)
+	rule.Hosts = p.Deliveries(r, plan.Direct).Reached()
 	return rule
 }
 

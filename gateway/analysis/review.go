@@ -110,7 +110,7 @@ func (c *Change) newIn(r rule, found []effect) []effect {
 		e.Key = c.earlierKey(e.Key)
 		if e.guard != "" && c.earlierRoute(e.guard) != nil {
 			guard := c.earlierRoute(e.guard)
-			backends := strings.Join(slices.Collect(backendsOf(c.Before, guard)), " ")
+			backends := strings.Join(c.Before.Deliveries(guard, plan.Direct).Reached(), " ")
 			return identity{spec.Fault{Key: e.Key}, s.kindOf(guard), cmp.Or(backends, guard.Key), code}
 		}
 		return identity{Fault: e.Fault, code: code}

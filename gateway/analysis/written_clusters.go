@@ -1,7 +1,6 @@
 package analysis
 
 import (
-	"iter"
 	"slices"
 	"strings"
 
@@ -49,14 +48,14 @@ func (c *Change) routesBesideGuards(was, is *plan.Cluster) (keys []string) {
 	own := []string{is.ID}
 	searches := pathSearches{}
 	for _, p := range []*plan.Plan{c.Before, c.After} {
-		others := xslices.Except(c.withClusters(p, moved), is.ID)
+		others := xslices.Except(p.WithClusters(moved), is.ID)
 		if !p.HasRoutesAt(others, "") {
 			continue
 		}
 		keys = slices.AppendSeq(keys, c.After.GuardsAt(own))
 		for key := range p.GuardsAt(others) {
 			for _, guard := range p.Results.Get(key).Routes() {
-				searches.add(slices.Values(own), guardedStarts(guard))
+				searches.add(own, guardedStarts(guard))
 			}
 		}
 	}
@@ -88,29 +87,14 @@ func inOnlyOne(a, b []string) (found []string) {
 	return found
 }
 
-// withClusters returns the backends, and the ids of the named clusters of a plan that have a destination at one of them.
-func (c *Change) withClusters(p *plan.Plan, backends []string) []string {
-	if len(backends) > 0 && c.unlisted[p] == nil {
-		if c.unlisted == nil {
-			c.unlisted = map[*plan.Plan]map[string][]string{}
-		}
-		c.unlisted[p] = p.UnlistedEndpoints()
-	}
-	all := slices.Concat(backends, p.ClustersListing(backends))
-	for _, backend := range backends {
-		all = append(all, c.unlisted[p][backend]...)
-	}
-	return xslices.Distinct(all)
-}
-
 // pathSearches is a set of searches for the routes that may send a backend certain paths.
 type pathSearches map[pathSearch]bool
 
 // pathSearch has a backend, and one of the results of plan.Route.PathStarts.
 type pathSearch struct{ backend, start string }
 
-func (s pathSearches) add(backends iter.Seq[string], starts []string) {
-	for backend := range backends {
+func (s pathSearches) add(backends, starts []string) {
+	for _, backend := range backends {
 		for _, start := range starts {
 			s[pathSearch{backend, start}] = true
 		}
@@ -121,7 +105,7 @@ func (s pathSearches) add(backends iter.Seq[string], starts []string) {
 func (s pathSearches) withClusters(c *Change) pathSearches {
 	all := pathSearches{}
 	for search := range s {
-		all.add(slices.Values(c.withClusters(c.After, []string{search.backend})), []string{search.start})
+		all.add(c.After.WithClusters([]string{search.backend}), []string{search.start})
 	}
 	return all
 }

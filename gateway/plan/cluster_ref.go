@@ -74,14 +74,6 @@ func (p *Plan) Resolve(ref *ClusterRef) *Cluster {
 	return &Cluster{ID: ref.ID, Policy: ref.Policy, Named: true, Ref: ref}
 }
 
-// ClustersOf returns the clusters to which a route forwards its requests. r may be nil.
-func (p *Plan) ClustersOf(r *Route) (clusters []*Cluster) {
-	for _, ref := range r.Forwards() {
-		clusters = append(clusters, p.Resolve(ref))
-	}
-	return clusters
-}
-
 // updateCluster validates a cluster and records the result. It returns the keys of the routes that must then be validated again.
 // These are all the cluster's routes only if sameForRoutes is false, so they are usually few when destinations change.
 func (p *planner) updateCluster(key string) (routes []string) {
@@ -126,8 +118,11 @@ func (c Change) KeepsRoutes() bool {
 // none, and both can serve or neither can. For example, that is false when the first instance of a service
 // arrives, and true for the second one.
 func sameSource(a, b *Cluster) bool {
-	return a.Layer == b.Layer && (len(a.Destinations) == 0) == (len(b.Destinations) == 0) && a.CanServe(a.Destinations) == b.CanServe(b.Destinations)
+	return a.Layer == b.Layer && (len(a.Destinations) == 0) == (len(b.Destinations) == 0) && a.HasDestination() == b.HasDestination()
 }
+
+// HasDestination is CanServe for the cluster's own destinations.
+func (c *Cluster) HasDestination() bool { return c.CanServe(c.Destinations) }
 
 // CanServe reports whether the cluster would send requests to any of these destinations, if they were healthy. A draining
 // instance, unlike a draining configured destination, gets requests while there is no other.

@@ -18,17 +18,6 @@ import (
 // The replacement goes by the cluster's id. If a route changes from the cluster shop to shop-v2, the requests of acme silently go to
 // shop-v2, which all tenants share.
 
-// Forwards returns references to the clusters to which the route forwards its requests. r may be nil.
-func (r *Route) Forwards() []*ClusterRef {
-	switch {
-	case r == nil || r.Invalid:
-		return nil
-	case r.Cluster != nil:
-		return []*ClusterRef{r.Cluster}
-	}
-	return r.Split
-}
-
 // isolatedTenants yields the tenants that have own clusters, by id.
 func (p *Plan) isolatedTenants(yield func(*Tenant) bool) {
 	if p.Settings.Tenancy == nil {
@@ -41,25 +30,30 @@ func (p *Plan) isolatedTenants(yield func(*Tenant) bool) {
 	}
 }
 
-// clustersOn reports whether the route r sends the tenant's requests to one of its own clusters, and returns the ids of the route's
-// other clusters, which it shares. A tenant that replaces a cluster of a split reaches none of the others. t may be nil.
-func (t *Tenant) clustersOn(r *Route) (hasOwn bool, shared []string) {
-	var replaced map[spec.ClusterID]spec.ClusterID
-	if t != nil {
-		replaced = t.Spec.Clusters
+// ownAndShared divides the deliveries of a route for a tenant, which may be nil. It reports whether one is to a cluster of the tenant,
+// and returns the ids of the others.
+func (p *Plan) ownAndShared(r *Route, t *Tenant) (hasOwn bool, shared []string) {
+	if t == nil {
+		return false, p.Deliveries(r, Direct).IDs()
 	}
-	for _, c := range r.Forwards() {
-		id := spec.ClusterID(c.ID)
-		if replaced[id] != "" {
-			return true, nil
-		}
-		if slices.Contains(slices.Collect(maps.Values(replaced)), id) {
+	for _, d := range p.TenantDeliveries(r, t.Replacements) {
+		if t.hasCluster(d.ID) {
 			hasOwn = true
 		} else {
-			shared = append(shared, c.ID)
+			shared = append(shared, d.ID)
 		}
 	}
 	return hasOwn, shared
+}
+
+// hasCluster reports whether the cluster with an id is one of the tenant's own.
+func (t *Tenant) hasCluster(id string) bool {
+	for _, key := range t.Replacements {
+		if IDOf(key) == id {
+			return true
+		}
+	}
+	return false
 }
 
 // PartlyShared returns a notice if the route's split names a tenant's own cluster itself, beside a shared one, and so sends it to both.
@@ -68,8 +62,12 @@ func (p *Plan) PartlyShared(r *Route) spec.Faults {
 		return nil
 	}
 	var moved sharedUse
+	ids := p.Deliveries(r, Direct).IDs()
 	for t := range p.isolatedTenants {
-		if hasOwn, shared := t.clustersOn(r); hasOwn && shared != nil {
+		if !slices.ContainsFunc(ids, t.hasCluster) {
+			continue
+		}
+		if hasOwn, shared := p.ownAndShared(r, t); hasOwn && shared != nil {
 			moved.add(t.ID, shared[0])
 		}
 	}
@@ -88,7 +86,7 @@ func NewlyShared(before, after *Plan) (notices spec.Faults) {
 		}
 		remapped := now == nil || !maps.Equal(now.Spec.Clusters, old.Spec.Clusters)
 		for _, m := range changes.forTenant(old, remapped) {
-			cluster := m.newlyShared(old, now)
+			cluster := changes.newlyShared(m, old, now)
 			if cluster == "" {
 				continue
 			}
@@ -118,11 +116,11 @@ func (p *Plan) tenantAfter(old *Tenant) (now *Tenant, served bool) {
 	return v.Tenant, !v.Tenant.Invalid && v.Tenant.Spec.IsEnabled()
 }
 
-// newlyShared returns the id of a shared cluster to which m.to sends requests that m.from sent to the tenant's own cluster, or "".
+// newlyShared returns the id of a shared cluster to which moved.to sends requests that moved.from sent to the tenant's own cluster, or "".
 // old and now are the tenant before and after the change; now may be nil.
-func (m move) newlyShared(old, now *Tenant) string {
-	hadOwn, sharedBefore := old.clustersOn(m.from)
-	hasOwn, shared := now.clustersOn(m.to)
+func (m *routeMoves) newlyShared(moved move, old, now *Tenant) string {
+	hadOwn, sharedBefore := m.before.ownAndShared(moved.from, old)
+	hasOwn, shared := m.after.ownAndShared(moved.to, now)
 	for _, id := range shared {
 		if hadOwn && (!hasOwn || !slices.Contains(sharedBefore, id)) {
 			return id

@@ -19,7 +19,7 @@ const maxComparedRules = 2_000_000
 // routeMoves finds the moves of a change.
 type routeMoves struct {
 	before, after *Plan
-	edited        []move            // from the old to the new version of each changed route
+	edited        []move            // from the old to the new version of each route that changes its clusters
 	placed        []*routing.Rule   // the rules of the routes that are new, or select other requests
 	removed       map[string]bool   // the keys of the routes that are gone, or select other requests
 	staying       []*routing.Rule   // caches the result of stayingRules
@@ -32,7 +32,9 @@ func newRouteMoves(before, after *Plan) *routeMoves {
 	for c := range after.Since(before) {
 		old, now := c.Old.GetRoute(), c.Now.GetRoute()
 		if old != nil && now != nil {
-			m.edited = append(m.edited, move{old, now})
+			if !slices.Equal(before.Deliveries(old, Direct).IDs(), after.Deliveries(now, Direct).IDs()) {
+				m.edited = append(m.edited, move{old, now})
+			}
 			if spec.SameRequests(now.Spec, old.Spec) {
 				continue
 			}

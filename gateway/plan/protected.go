@@ -34,6 +34,9 @@ func (r *Route) Protects() bool {
 	return r != nil && (r.HasCheck() || (r.defaultTokens && r.NeedsToken()) || !r.Spec.OnDefaultListener())
 }
 
+// DecidesAccess reports whether the route protects its path, or makes it public.
+func (r *Route) DecidesAccess() bool { return r.Protects() || (r.StatesAccess() && r.Spec.IsEnabled()) }
+
 // HasContent reports whether the route forwards requests or serves files. A redirect or a fixed response reveals nothing.
 func (r *Route) HasContent() bool {
 	return !r.Invalid && (r.Cluster != nil || r.Split != nil || r.Spec.Static != nil)

@@ -36,7 +36,7 @@ func (c *writeCheck) protectionProblem(written string) string {
 // isException reports whether a public route has a path that another owner protects at the same backend.
 func (c *writeCheck) isException(r *Route) bool {
 	own := r.FoldedRule(true)
-	for key := range c.after.RoutesTo(c.after.ListedBackends(r)) {
+	for key := range c.after.RoutesTo(c.after.Deliveries(r, Configured).Listed()) {
 		guard := c.after.Results.Get(key).OperatorsRoute()
 		if guard.Protects() && !c.Owns(key) && own.Depth() >= guard.FoldedRule(true).Depth() && own.Outline().Overlaps(guard.FoldedRule(true).Outline()) {
 			return true
@@ -55,7 +55,7 @@ func (c *writeCheck) decidedAlready(guard *Route) bool {
 	if !keepsAccess(guard, old) || (old.Spec.IsEnabled() && !guard.Spec.IsEnabled()) {
 		return false
 	}
-	return guard.ForwardedPath().Shape() == old.ForwardedPath().Shape() && slices.Equal(c.after.ListedBackends(guard), c.before.ListedBackends(old))
+	return guard.ForwardedPath().Shape() == old.ForwardedPath().Shape() && slices.Equal(c.after.Deliveries(guard, Configured).Listed(), c.before.Deliveries(old, Configured).Listed())
 }
 
 // boundBy returns a route of another owner whose requests guard may close or check, or nil.
@@ -67,23 +67,22 @@ func (c *writeCheck) boundBy(guard *Route) *Route {
 			return other
 		}
 	}
-	return c.boundAt(guard, c.after.ListedBackends(guard), nil)
+	return c.boundAt(guard, c.after.Deliveries(guard, Configured).Listed(), nil)
 }
 
 // boundAtNewBackends is like boundBy for another owner's guard, whose cluster the write gives further destinations.
 func (c *writeCheck) boundAtNewBackends(guard *Route) *Route {
-	known := c.before.ListedBackends(guard)
-	added := xslices.Without(c.after.ListedBackends(guard), func(backend string) bool { return slices.Contains(known, backend) })
+	known := c.before.Deliveries(guard, Configured).Listed()
+	added := xslices.Without(c.after.Deliveries(guard, Configured).Listed(), func(backend string) bool { return slices.Contains(known, backend) })
 	return c.boundAt(guard, added, known)
 }
 
-// boundAt returns a route of another owner that the guard may bind at one of the sorted backends, and that reaches none of the
+// boundAt returns a route of another owner that the guard may bind at one of the backends, and that reaches none of the
 // excepted backends.
 func (c *writeCheck) boundAt(guard *Route, backends, except []string) *Route {
-	isExcepted := func(backend string) bool { return slices.Contains(except, backend) }
-	for key := range c.after.RoutesTo(append(c.after.servicesAt(backends), backends...)) {
+	for key := range c.after.RoutesTo(c.after.WithClusters(backends)) {
 		other := c.after.Results.Get(key).GetRoute()
-		if c.Owns(key) || other.Forwards() == nil || slices.ContainsFunc(c.after.ReachedBackends(other), isExcepted) {
+		if c.Owns(key) || other.Forwards() == nil || c.after.Deliveries(other, Direct).Reaches(except) {
 			continue
 		}
 		if bindsAtBackend(guard, other) {
@@ -91,19 +90,6 @@ func (c *writeCheck) boundAt(guard *Route, backends, except []string) *Route {
 		}
 	}
 	return nil
-}
-
-// servicesAt returns the ids of the announced services that have an instance at one of the backends, which must be sorted.
-func (p *Plan) servicesAt(backends []string) (ids []string) {
-	for key := range p.Results.Under(InstancePrefix) {
-		if slices.ContainsFunc(p.Results.Get(ClusterPrefix+IDOf(key)).GetCluster().Endpoints(), func(endpoint string) bool {
-			_, found := slices.BinarySearch(backends, endpoint)
-			return found
-		}) {
-			ids = append(ids, IDOf(key))
-		}
-	}
-	return ids
 }
 
 // isExposedInside reports whether r is inside guard and would inherit its checks, whatever their backends are. sent is the guard's
@@ -168,7 +154,7 @@ func (c writtenRoute) mustRespect(guard *Route) bool {
 }
 
 func (c writtenRoute) guardsAtBackendsOf(r *Route) (guards []*Route) {
-	for key := range c.plan.RoutesTo(c.plan.ReachedBackends(r)) {
+	for key := range c.plan.RoutesTo(c.plan.Deliveries(r, Direct).Reached()) {
 		if guard := c.plan.Results.Get(key).OperatorsRoute(); c.mustRespect(guard) {
 			guards = append(guards, guard)
 		}
@@ -183,8 +169,7 @@ func (c writtenRoute) takesProtected(other, guard *Route) bool {
 	if other.Key == guard.Key || isExempt {
 		return false
 	}
-	listed := c.plan.ListedBackends(guard)
-	sharesBackend := slices.ContainsFunc(c.plan.ReachedBackends(other), func(backend string) bool { return slices.Contains(listed, backend) })
+	sharesBackend := c.plan.Deliveries(other, Direct).Reaches(c.plan.Deliveries(guard, Configured).Listed())
 	if c.rule.Outline().Overlaps(sent.Outline()) && (sharesBackend || isExposedInside(other, guard, sent)) {
 		return true
 	}

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // This file warns when a change exposes an announced service. A private route is a configured route that is absent from the listener
@@ -49,11 +50,11 @@ func Published(before, after *Plan) (notices spec.Faults) {
 
 // keepsClosed reports whether v has the old private route, now disabled, which still protects its paths at the service's backend.
 func (p *Plan) keepsClosed(v *Result, old, service *Route) bool {
-	if !v.ProtectsWhileDisabled() || v.Disabled.ForwardedPath().Literals() == 0 || !spec.SameRequests(old.Spec, v.Disabled.Spec) {
+	if !v.ProtectsWhileDisabled() || !spec.SameRequests(old.Spec, v.Disabled.Spec) {
 		return false
 	}
-	listed := p.ListedBackends(v.Disabled)
-	return slices.ContainsFunc(p.ReachedBackends(service), func(backend string) bool { return slices.Contains(listed, backend) })
+	protected := xslices.Without(p.Deliveries(v.Disabled, Configured), func(d Delivery) bool { return d.Path().Literals() == 0 })
+	return p.Deliveries(service, Direct).Reaches(protected.Listed())
 }
 
 // hidesServices reports whether the result belongs to a private route, or to a disabled route with the id of an announced route.

@@ -28,6 +28,8 @@ type Tenant struct {
 	// Hosts and Aliases are the tenant's names, without those that belong to another tenant.
 	Hosts   []spec.Host
 	Aliases []spec.TenantID
+	// Replacements has the key of each own cluster, by the id of the cluster that it replaces. It is nil if there is none.
+	Replacements map[string]string
 	// Invalid means that no version of the value can be served. All requests of the tenant are refused.
 	Invalid bool
 	// NamesUnknown means that the hosts or aliases of an invalid tenant are unreadable.
@@ -146,9 +148,21 @@ func (p *planner) validateTenant(key string) *Result {
 		t.NamesUnknown = current.Value == nil || mentions(current.Faults, "hosts", "aliases")
 	} else { // requests for missing clusters are refused, others are served
 		v.Good = p.versionEdit.Get(key)
+		t.Replacements = replacementsOf(t.Spec)
 	}
 	v.Sum = digestOf("tenant %s %v %v %v %v %s", t.ID, t.Invalid, t.NamesUnknown, t.Hosts, t.Aliases, slices.Concat(current.JSON, current.value))
 	return v
+}
+
+func replacementsOf(t *spec.Tenant) map[string]string {
+	if len(t.Clusters) == 0 {
+		return nil
+	}
+	keys := make(map[string]string, len(t.Clusters))
+	for shared, own := range t.Clusters {
+		keys[string(shared)] = ClusterPrefix + string(own)
+	}
+	return keys
 }
 
 // ownerOf returns the key of the tenant that a name belongs to. An id belongs to its own tenant. If several tenants

@@ -10,7 +10,6 @@ import (
 
 	"grapevine/gateway/maintenance"
 	"grapevine/gateway/plan"
-	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/upstream"
 	"grapevine/internal/base/escape"
@@ -76,7 +75,7 @@ func openParts(r *plan.Route, cluster string, closed map[string]bool) (open []st
 		return nil
 	}
 	for i, part := range r.Split {
-		if selection.CanChoose(&r.Spec.Split[i]) && !closed[part.ID] {
+		if r.Spec.Split[i].CanBeChosen() && !closed[part.ID] {
 			open = append(open, part.ID)
 		}
 	}

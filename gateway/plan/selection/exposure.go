@@ -73,23 +73,24 @@ func (t *Table) cachedExposure(r *plan.Route, hosts Hosts) *exposure {
 	key := exposureKey{r, hosts}
 	known, ok := t.Cache.exposures.Load(key)
 	if !ok {
-		known, _ = t.Cache.exposures.LoadOrStore(key, t.Protections.newExposure(t.Plan, r, hosts))
+		known, _ = t.Cache.exposures.LoadOrStore(key, t.newExposure(r, hosts))
 	}
 	return known.(*exposure)
 }
 
-// describe returns an exposure without the results of searches.
-func (x *Protections) describe(p *plan.Plan, r *plan.Route, hosts Hosts) *exposure {
-	e := &exposure{version: x.unexposed, access: accessOf(r), hosts: hosts, groups: x.groupsAt(p.ReachedBackends(r))}
+// describe returns an exposure without the results of searches. p is the plan of r.
+func (t *Table) describe(p *plan.Plan, r *plan.Route, hosts Hosts) *exposure {
+	e := &exposure{version: t.Protections.unexposed, access: accessOf(r), hosts: hosts, groups: t.groupsAt(p.Deliveries(r, plan.Direct).Reached())}
 	e.states = e.states && !r.Spec.InheritAccess
 	return e
 }
 
-func (x *Protections) newExposure(p *plan.Plan, r *plan.Route, hosts Hosts) *exposure {
+func (t *Table) newExposure(r *plan.Route, hosts Hosts) *exposure {
+	x := t.Protections
 	if !r.HasContent() {
 		return x.unexposed
 	}
-	e := x.describe(p, r, hosts)
+	e := t.describe(t.Plan, r, hosts)
 	e.findWithheld(x)
 	if e.meetsOtherHosts() {
 		e.findGuardsOfOtherHosts(x)
@@ -143,12 +144,13 @@ type Search struct {
 	Counts func(*routing.Rule) bool
 }
 
-// Around returns the searches for the routes that may protect paths of r, or make them public. x may be nil.
-func (x *Protections) Around(p *plan.Plan, r *plan.Route, hosts Hosts) []Search {
+// Around returns the searches for the routes that may protect paths of r, or make them public. p is the plan of r.
+func (t *Table) Around(p *plan.Plan, r *plan.Route, hosts Hosts) []Search {
+	x := t.Protections
 	if x == nil || x.routes.Len() == 0 {
 		return nil
 	}
-	e := x.describe(p, r, hosts)
+	e := t.describe(p, r, hosts)
 	searches := e.searchesOnOwnHosts(x)
 	if e.meetsOtherHosts() {
 		for _, id := range e.groups {

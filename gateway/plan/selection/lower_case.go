@@ -57,7 +57,7 @@ func (t *Table) evades(d, other Decision) bool {
 	}
 	// These two routes count whatever the backend is: one with a fixed 403 has none, and an invalid route's backend is unknown.
 	guardsAny := accessrule.Closes(other.Route.Spec) || (other.Route.Invalid && other.Route.Restricted)
-	result := guardsAny || (t.isStricter(other, d) && ShareBackend(t.Plan.ClustersOf(d.Route), t.Plan.ClustersOf(other.Route)))
+	result := guardsAny || (t.isStricter(other, d) && t.Plan.Deliveries(d.Route, plan.Direct).Meets(t.Plan.Deliveries(other.Route, plan.Direct)))
 	t.Cache.evades.Store(pair, result)
 	return result
 }
@@ -83,22 +83,6 @@ func (t *Table) isStricter(d, other Decision) bool {
 // admitsStrangers reports whether a route serves a client without credentials from any address.
 func admitsStrangers(r *plan.Route) bool {
 	return !r.Invalid && !r.NeedsToken() && r.Spec.AdmitsStrangers()
-}
-
-// ShareBackend reports whether two results of Plan.ClustersOf have a named cluster or an endpoint in common.
-func ShareBackend(a, b []*plan.Cluster) bool {
-	endpoints := map[string]bool{}
-	for _, c := range a {
-		if c.Named && slices.ContainsFunc(b, func(other *plan.Cluster) bool { return other.Named && other.ID == c.ID }) {
-			return true
-		}
-		for _, d := range c.Destinations {
-			endpoints[d.Endpoint()] = true
-		}
-	}
-	return slices.ContainsFunc(b, func(c *plan.Cluster) bool {
-		return slices.ContainsFunc(c.Destinations, func(d plan.Destination) bool { return endpoints[d.Endpoint()] })
-	})
 }
 
 // hasCapitals reports whether a canonical path has capital letters outside its escapes.

@@ -18,20 +18,18 @@ import (
 
 // Protections indexes the configured routes that protect their paths or are public on purpose. It is immutable, and nil is empty.
 type Protections struct {
-	guards  int                        // how many routes protect their paths
-	routes  sortedmap.Map[*protection] // by key
-	sent    *routing.Trie              // by the hosts and paths that clients send
-	groups  sortedmap.Map[*group]      // by id
-	groupAt sortedmap.Map[struct{}]    // entries "BACKEND ID": the group ID has that backend
+	guards int                        // how many routes protect their paths
+	routes sortedmap.Map[*protection] // by key
+	sent   *routing.Trie              // by the hosts and paths that clients send
+	groups sortedmap.Map[*group]      // by their BackendSet
 	// unexposed is the exposure of all routes that meet no guard. Each version of the index has another.
 	unexposed *exposure
 }
 
-// group indexes the routes that have the same result of plan.Plan.WrittenBackends.
+// group indexes the routes that have the same result of plan.Route.BackendSet.
 type group struct {
-	backends []string                   // the result of plan.Plan.ListedBackends for each of them
-	members  sortedmap.Map[*protection] // by key
-	onHosts  *routing.Trie              // by their hosts, and the paths that the backends receive
+	size    int           // the number of routes
+	onHosts *routing.Trie // by their hosts, and the paths that the backends receive
 	// hosted has the guards with hosts, by "SHAPE KEY". anyHost has the first one of each shape without its hosts, so that a thousand
 	// sites that all protect /admin cost as much as one.
 	hosted  sortedmap.Map[*protection]
@@ -67,7 +65,7 @@ type protection struct {
 	guards, disabled bool
 	// byDefault is set if only the mode of the default provider makes it need a token.
 	byDefault bool
-	group     string // the id; "" if it has no backends
+	group     string // its BackendSet; "" if it has no backends
 	shape     string // equal for guards that differ only in their hosts and checks; "" unless anyHost is set
 	// asSent is its rule in Protections.sent. The others are for its group, and are nil if it names no path of a backend.
 	asSent, onHosts, anyHost *routing.Rule
@@ -78,25 +76,22 @@ func (p *protection) Replaced() *plan.Route { return nil }
 func (p *protection) Memo() *Memo           { return nil }
 
 // needsEntry reports whether a route protects or publishes a path, and has something to serve there.
-func needsEntry(all *plan.Plan, r *plan.Route) bool {
-	states := r.Protects() || (r.StatesAccess() && r.Spec.IsEnabled())
-	return states && (r.Spec.Static != nil || len(all.WrittenBackends(r)) > 0)
+func needsEntry(r *plan.Route) bool {
+	return r.DecidesAccess() && (r.Spec.Static != nil || r.BackendSet() != "")
 }
 
 // newProtection returns the entry for a route that needs one. It returns nil for nil.
-func newProtection(all *plan.Plan, r *plan.Route) *protection {
+func newProtection(r *plan.Route) *protection {
 	if r == nil {
 		return nil
 	}
-	backends := all.WrittenBackends(r)
-	p := &protection{access: accessOf(r), guards: r.Protects(), disabled: !r.Spec.IsEnabled()}
+	p := &protection{access: accessOf(r), guards: r.Protects(), disabled: !r.Spec.IsEnabled(), group: r.BackendSet()}
 	p.byDefault = p.guards && !p.checks && !p.private
 	p.asSent = r.FoldedRule(false)
 	p.asSent.Value = p
-	if len(backends) == 0 {
+	if p.group == "" {
 		return p
 	}
-	p.group = digest(strings.Join(backends, " "))
 	onHosts := r.FoldedRule(true)
 	if onHosts.Depth() == 0 {
 		return p
@@ -125,13 +120,8 @@ func digest(text string) string {
 func (x *Protections) Any() bool { return x != nil && x.guards > 0 }
 
 // groupsAt returns the sorted ids of the groups that have one of the backends.
-func (x *Protections) groupsAt(backends []string) (ids []string) {
-	for _, backend := range backends {
-		for entry := range x.groupAt.Under(backend + " ") {
-			ids = append(ids, entry[len(backend)+1:])
-		}
-	}
-	return xslices.Distinct(ids)
+func (t *Table) groupsAt(backends []string) []string {
+	return slices.DeleteFunc(t.Plan.BackendSetsAt(backends), func(id string) bool { return t.Protections.groups.Get(id) == nil })
 }
 
 // Next returns the index of p, given the index x of the previous plan. Both x and that plan may be nil. Its time depends only on the
@@ -141,8 +131,8 @@ func (x *Protections) Next(before, p *plan.Plan) *Protections {
 	for c := range p.Since(before) {
 		if strings.HasPrefix(c.Key, plan.RoutePrefix) && c.Old != c.Now {
 			e.update(c.Key)
-		} else if strings.HasPrefix(c.Key, plan.ClusterPrefix) && e.base.groups.Len() > 0 {
-			e.followCluster(plan.IDOf(c.Key), c.Old.GetCluster(), c.Now.GetCluster())
+		} else if strings.HasPrefix(c.Key, plan.ClusterPrefix) && e.base.groups.Len() > 0 && movesGroups(p, c) {
+			e.begin()
 		}
 	}
 	if e.groups == nil {
@@ -151,14 +141,14 @@ func (x *Protections) Next(before, p *plan.Plan) *Protections {
 	return e.done()
 }
 
-// Only returns an index of the routes of p that have these keys.
-func Only(p *plan.Plan, keys []string) *Protections {
-	e := protectionsEdit{base: new(Protections), plan: p}
+// Only returns a table that serves nothing, and whose Protections have only the routes with these keys.
+func (t *Table) Only(keys []string) *Table {
+	e := protectionsEdit{base: new(Protections), plan: t.Plan}
 	e.begin()
 	for _, key := range keys {
 		e.update(key)
 	}
-	return e.done()
+	return &Table{Plan: t.Plan, Protections: e.done()}
 }
 
 // Routes yields the indexed routes.
@@ -173,10 +163,11 @@ func (x *Protections) Routes() iter.Seq[*plan.Route] {
 }
 
 // HostedBackends returns the backends at which a route protects a path only on certain hosts.
-func (x *Protections) HostedBackends() (backends []string) {
-	for _, g := range cmp.Or(x, new(Protections)).groups.Under("") {
-		if g.hosted.Len() > 0 {
-			backends = append(backends, g.backends...)
+func (t *Table) HostedBackends() (backends []string) {
+	for _, g := range cmp.Or(t.Protections, new(Protections)).groups.Under("") {
+		for _, p := range g.hosted.Under("") {
+			backends = append(backends, t.Plan.Deliveries(p.route, plan.Configured).Listed()...)
+			break // all have the same
 		}
 	}
 	return xslices.Distinct(backends)
@@ -194,7 +185,8 @@ type protectionsEdit struct {
 }
 
 type groupEdit struct {
-	members, hosted  *sortedmap.Edit[*protection]
+	size             int
+	hosted           *sortedmap.Edit[*protection]
 	onHosts, anyHost *routing.Edit
 	headers          *sortedmap.Edit[int]
 	shapes           map[string]bool // the shapes whose guards have changed
@@ -207,25 +199,21 @@ func (e *protectionsEdit) begin() {
 	}
 }
 
-// followCluster updates the groups of a cluster whose listed endpoints have changed. If its instances reach other groups than before,
-// the index gets a new version too, because the exposures of its routes are outdated.
-func (e *protectionsEdit) followCluster(id string, old, now *plan.Cluster) {
-	if !slices.Equal(e.base.groupsAt(old.Endpoints()), e.base.groupsAt(now.Endpoints())) {
-		e.begin()
+// movesGroups reports whether the change of a cluster to the plan p lets routes meet other groups than before, so that their exposures
+// are outdated. That is so if it reaches other groups, or if its own groups have other endpoints.
+func movesGroups(p *plan.Plan, c plan.Change) bool {
+	old, now := c.Old.GetCluster(), c.Now.GetCluster()
+	hasGroups := len(p.BackendSetsAt([]string{plan.IDOf(c.Key)})) > 0
+	if hasGroups && !slices.Equal(old.ListedEndpoints(), now.ListedEndpoints()) {
+		return true
 	}
-	if slices.Equal(old.ListedEndpoints(), now.ListedEndpoints()) {
-		return
-	}
-	for _, group := range e.base.groupsAt([]string{id}) {
-		e.begin()
-		e.group(group) // done reads the backends of each edited group again
-	}
+	return !slices.Equal(p.BackendSetsAt(old.Endpoints()), p.BackendSetsAt(now.Endpoints()))
 }
 
 // update replaces the entries of a route's key.
 func (e *protectionsEdit) update(key string) {
 	// A key's entries are numbered without gaps.
-	routes := xslices.Without(e.plan.Results.Get(key).ProtectingRoutes(), func(r *plan.Route) bool { return !needsEntry(e.plan, r) })
+	routes := xslices.Without(e.plan.Results.Get(key).ProtectingRoutes(), func(r *plan.Route) bool { return !needsEntry(r) })
 	for i := 0; i < len(routes) || e.base.routes.Get(entryKey(key, i)) != nil; i++ {
 		var r *plan.Route
 		if i < len(routes) {
@@ -245,7 +233,7 @@ func entryKey(key string, i int) string {
 
 // replace gives a key of the index the entry for a route, which may be nil.
 func (e *protectionsEdit) replace(key string, r *plan.Route) {
-	now := newProtection(e.plan, r)
+	now := newProtection(r)
 	if now == nil && e.base.routes.Get(key) == nil {
 		return
 	}
@@ -271,7 +259,7 @@ func (e *protectionsEdit) count(p *protection, n int, change func(*routing.Edit,
 		return
 	}
 	g := e.group(p.group)
-	setIf(n > 0, g.members, p.key, p)
+	g.size += n
 	if p.onHosts != nil {
 		change(g.onHosts, p.onHosts)
 	}
@@ -298,7 +286,7 @@ func (e *protectionsEdit) group(id string) *groupEdit {
 	if e.groups[id] == nil {
 		old := cmp.Or(e.base.groups.Get(id), new(group))
 		e.groups[id] = &groupEdit{
-			members: old.members.Edit(), hosted: old.hosted.Edit(), onHosts: old.onHosts.Edit(),
+			size: old.size, hosted: old.hosted.Edit(), onHosts: old.onHosts.Edit(),
 			anyHost: old.anyHost.Edit(), headers: old.headers.Edit(), shapes: map[string]bool{},
 		}
 	}
@@ -306,33 +294,19 @@ func (e *protectionsEdit) group(id string) *groupEdit {
 }
 
 func (e *protectionsEdit) done() *Protections {
-	groups, groupAt := e.base.groups.Edit(), e.base.groupAt.Edit()
+	groups := e.base.groups.Edit()
 	for id, edit := range e.groups {
-		old := cmp.Or(e.base.groups.Get(id), new(group))
-		g := edit.done(old)
-		for _, first := range g.members.Under("") {
-			g.backends = e.plan.ListedBackends(first.route)
-			break
-		}
-		setIf(g.members.Len() > 0, groups, id, g)
-		if slices.Equal(old.backends, g.backends) {
-			continue
-		}
-		for _, backend := range old.backends {
-			groupAt.Del(backend + " " + id)
-		}
-		for _, backend := range g.backends {
-			groupAt.Set(backend+" "+id, struct{}{})
-		}
+		g := edit.done(cmp.Or(e.base.groups.Get(id), new(group)))
+		setIf(g.size > 0, groups, id, g)
 	}
-	x := &Protections{guards: e.guards, routes: e.routes.Now(), sent: e.sent.Done(), groups: groups.Now(), groupAt: groupAt.Now()}
+	x := &Protections{guards: e.guards, routes: e.routes.Now(), sent: e.sent.Done(), groups: groups.Now()}
 	x.unexposed = new(exposure)
 	x.unexposed.version = x.unexposed
 	return x
 }
 
 func (e *groupEdit) done(old *group) *group {
-	g := &group{members: e.members.Now(), hosted: e.hosted.Now(), onHosts: e.onHosts.Done(), headers: e.headers.Now()}
+	g := &group{size: e.size, hosted: e.hosted.Now(), onHosts: e.onHosts.Done(), headers: e.headers.Now()}
 	for shape := range e.shapes {
 		if first := old.firstOf(shape); first != nil {
 			e.anyHost.Remove(first.anyHost)

@@ -3,7 +3,6 @@ package selection
 import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/routing"
-	"grapevine/gateway/spec"
 )
 
 // Paths of the merged OpenAPI document.
@@ -94,9 +93,4 @@ func (t *Table) preferRestrictedOpenAPI(q *routing.Request, found routing.Match)
 		return found
 	}
 	return t.PreferOpenAPI(q, found)
-}
-
-// CanChoose reports whether a split can choose one of its parts, by its weight or for a header or a cookie.
-func CanChoose(part *spec.Share) bool {
-	return part.Weight > 0 || len(part.Headers)+len(part.Cookies) > 0
 }

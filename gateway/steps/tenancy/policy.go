@@ -302,7 +302,7 @@ func (p *Policy) enter(x *exchange.Exchange, found *tenant, name []byte, source 
 	if found == nil {
 		x.Tenant = string(name)
 	} else {
-		x.Tenant, x.Clusters = found.planned.ID, found.clusters
+		x.Tenant, x.Clusters = found.planned.ID, found.planned.Replacements
 	}
 	if x.DryRun != nil {
 		x.DryRun.Note(x.Tenant + ", " + p.describe(source))

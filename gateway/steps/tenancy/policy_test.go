@@ -203,7 +203,7 @@ func TestRouteDecidesWhetherATenantIsRequired(t *testing.T) {
 
 func TestSettingsOfATenant(t *testing.T) {
 	s := newSite(spec.Tenancy{},
-		&plan.Tenant{ID: "gold", Spec: &spec.Tenant{Limits: &spec.Limits{Rate: "Gold", MaxConcurrent: 1}, Clusters: map[spec.ClusterID]spec.ClusterID{"shop": "own"}}},
+		&plan.Tenant{ID: "gold", Spec: &spec.Tenant{Limits: &spec.Limits{Rate: "Gold", MaxConcurrent: 1}}, Replacements: map[string]string{"shop": plan.ClusterPrefix + "own"}},
 		&plan.Tenant{ID: "poor", Spec: &spec.Tenant{Limits: &spec.Limits{Rate: "used-up"}}})
 	step := s.Step(&spec.Route{})
 	x := visit{claims: of("gold")}.exchange()

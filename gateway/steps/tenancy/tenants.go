@@ -21,12 +21,11 @@ type Tenants struct {
 
 // tenant contains a tenant's settings, and the counts of its requests in flight.
 type tenant struct {
-	planned  *plan.Tenant
-	name     []byte            // the id
-	clusters map[string]string // as exchange.Exchange.Clusters
-	limits   exchange.Step
-	rate     string // name of the tenant's rate limit in lower case, or ""
-	inside   *limit.Gates
+	planned *plan.Tenant
+	name    []byte // the id
+	limits  exchange.Step
+	rate    string // name of the tenant's rate limit in lower case, or ""
+	inside  *limit.Gates
 }
 
 // Change is a tenant that was added, changed or removed. In the last case, Now is nil.
@@ -87,7 +86,7 @@ func (t *Tenants) get(id string) *tenant {
 // ClustersOf returns the replacements of the tenant with the given id, as in exchange.Exchange.Clusters. The caller must not modify them.
 func (t *Tenants) ClustersOf(id string) map[string]string {
 	if found := t.get(id); found != nil {
-		return found.clusters
+		return found.planned.Replacements
 	}
 	return nil
 }
@@ -128,12 +127,6 @@ func newTenant(planned *plan.Tenant, before *tenant, shed func()) *tenant {
 	t.limits = limit.OfTenant(planned.Spec.Limits, t.inside, shed)
 	if planned.Spec.Limits != nil {
 		t.rate = strings.ToLower(string(planned.Spec.Limits.Rate))
-	}
-	if len(planned.Spec.Clusters) > 0 {
-		t.clusters = make(map[string]string, len(planned.Spec.Clusters))
-		for from, to := range planned.Spec.Clusters {
-			t.clusters[string(from)] = plan.ClusterPrefix + string(to)
-		}
 	}
 	return t
 }

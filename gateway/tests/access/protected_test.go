@@ -227,3 +227,26 @@ func TestTokenProtectsOnlyItsOwnPaths(t *testing.T) {
 		wantRefusal(s.Fixture, c.writer, strings.TrimPrefix(string(op.Key), "gateway/"), string(op.Value), c.want)
 	}
 }
+
+func TestRouteOfAFileIsProtectedWhereItsRequestsGo(t *testing.T) {
+	s := startProtectedSite(t, "site ALL, APP")
+	s.Fixture = gatewaytest.Start(t, `routes: {admin: {path: "/admin/{**r}", ipAllowList: [10.0.0.0/8], backends: ["http://127.0.0.1:1"]}}`)
+	s.Txn(s.writes("site hosts: [a.test], ALL, APP")...)
+	s.want("a.test/admin=200")
+	s.Txn(s.writes("clusters/admin destinations: {a: 'ADDRESS'}")...) // these take the place of the file's backends
+	s.want("a.test/admin=403 a.test/=200")
+}
+
+func TestReviewFindsABypassAtAnyDestinationOfALargeCluster(t *testing.T) {
+	var destinations []string
+	for i := range 20 {
+		destinations = append(destinations, fmt.Sprintf("d%02d: 'http://10.0.0.%d'", i, i+1))
+	}
+	s := startProtectedSite(t, "clusters/c destinations: {"+strings.Join(destinations, ", ")+"}\nstaff hosts: [a.test], ALL, KEY, cluster: c")
+	for _, address := range []string{"10.0.0.1", "10.0.0.20"} {
+		found := analysis.Review(s.preview("site hosts: [b.test], ALL, backends: ['http://" + address + "']"))
+		if !slices.ContainsFunc(found, func(f analysis.Result) bool { return f.Code == analysis.RestrictionBypassed }) {
+			t.Errorf("a route to %s: got %v, want a bypass", address, found.Notices())
+		}
+	}
+}
