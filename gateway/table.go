@@ -168,6 +168,16 @@ func (t *Table) Routes() []RouteStatus {
 	return rows
 }
 
+// RouteIDs returns the ids in the result of Routes.
+func (t *Table) RouteIDs() (ids []string) {
+	for key, v := range t.plan.Results.Under(plan.RoutePrefix) {
+		if v.Route != nil || v.Hidden != nil {
+			ids = append(ids, plan.IDOf(key))
+		}
+	}
+	return ids
+}
+
 const (
 	stateLive     = "live"
 	stateShadowed = "shadowed"

@@ -7,6 +7,7 @@ import (
 	"grapevine/agent/membership"
 	"grapevine/agent/operation"
 	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/agent/service/outageservice"
 	"grapevine/internal/base/peer"
 	"grapevine/kv"
@@ -109,7 +110,7 @@ func clusterContracts() map[string]contract {
 	prune, dismiss := request("POST", "/v1/tokens/prune", "{}"), request("POST", "/v1/problems/dismiss", `{"ids":["route:a"]}`)
 	all["pruneTokens 200"], all["pruneTokens 400"] = prune, request("POST", "/v1/tokens/prune?timeout=x", "{}")
 	all["dismissProblems 200"] = dismiss.with(func(s *setup) {
-		s.Outages, _ = outageservice.New(&service.Node{Router: new(peer.Router)})
+		s.Outages, _ = outageservice.New(&gatewaynode.Node{Node: service.Node{Router: new(peer.Router)}})
 	})
 	all["dismissProblems 400"] = request("POST", "/v1/problems/dismiss", `{}`)
 	all["dismissProblems 404"] = request("POST", "/v1/problems/dismiss", `{"ids":["a"]}`)

@@ -4,7 +4,6 @@ import (
 	"iter"
 	"strings"
 
-	"grapevine/gateway"
 	"grapevine/gateway/maintenance"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/rollout"
@@ -117,12 +116,3 @@ func OwnMaintenance(c *Call, all []maintenance.MaintenanceStatus) []maintenance.
 
 // NotReady replaces the reason why a node is not ready, which can name any cluster.
 const NotReady = "the node is not ready; a token without --prefix shows why"
-
-// OwnServices returns the announced services that the token owns. A node without a gateway knows none.
-func (c *Call) OwnServices() []gateway.ServiceStatus {
-	table := c.Node.Table()
-	if table == nil {
-		return nil
-	}
-	return Only(table.Services(), func(s gateway.ServiceStatus) bool { return c.OwnsCluster(s.ID) })
-}

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"grapevine/agent/service"
-	"grapevine/gateway"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/peer"
@@ -15,7 +15,7 @@ import (
 var call = peer.Post[Request, Response]("/node/review").ToReadOnly()
 
 // NewOthers returns the Others of a node, or nil if the node is in no cluster.
-func NewOthers(n *service.Node) *Others {
+func NewOthers(n *gatewaynode.Node) *Others {
 	if n.Peers == nil {
 		return nil
 	}
@@ -34,7 +34,7 @@ func NewOthers(n *service.Node) *Others {
 
 // Service returns the service that publishes the digest of this node's files, and answers the other nodes' requests for a review.
 // On a node without a gateway, it only remembers the files of the others. o may be nil.
-func (o *Others) Service(n *service.Node) service.Service {
+func (o *Others) Service(n *gatewaynode.Node) service.Service {
 	if o == nil {
 		return service.Service{}
 	}
@@ -51,15 +51,13 @@ func (o *Others) Service(n *service.Node) service.Service {
 			following.Go(func() { o.Departed.Run(ctx, n.Store) })
 			return tellFiles(ctx, n, swapped)
 		},
-		OnTable: func(*gateway.Table) {
-			notify.Wake(swapped)
-		},
+		OnSwap: func() { notify.Wake(swapped) },
 	}
 }
 
 // tellFiles publishes the digest of the node's files, and updates it after each reload, until ctx is done. swapped signals a new
 // route table.
-func tellFiles(ctx context.Context, n *service.Node, swapped <-chan struct{}) error {
+func tellFiles(ctx context.Context, n *gatewaynode.Node, swapped <-chan struct{}) error {
 	own, err := n.Store.Own(kv.OwnerID(n.ID))
 	if err != nil {
 		return err

@@ -11,7 +11,6 @@ import (
 
 	"grapevine/agent/events"
 	"grapevine/agent/secrets"
-	"grapevine/gateway"
 	"grapevine/internal/base/clock"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/peer"
@@ -31,8 +30,8 @@ type Service struct {
 	Problems func() []events.Problem
 	// Waiting returns why the gateway is not ready yet, or "". Every client can read the text.
 	Waiting func() string
-	// OnTable is called with the live table, and then with each new one. It must not block.
-	OnTable func(*gateway.Table)
+	// OnSwap is called for the live table, and then for each new one, before the next can follow. It must not block.
+	OnSwap func()
 }
 
 // Node is what a service may use of its node. No field changes once the services are created.
@@ -45,8 +44,6 @@ type Node struct {
 	// Propose executes a write with the cluster's time, and Check validates one as the leader does.
 	Propose func(context.Context, kv.Txn) (kv.Result, error)
 	Check   func(current, candidate kv.View) error
-	// Gateway is nil if the node runs none.
-	Gateway *gateway.Gateway
 	// Cluster and Peers are nil if the node is in no cluster. Router is never nil.
 	Cluster Cluster
 	Peers   peer.Cluster

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/agent/events"
 	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/gateway/analysis"
 	"grapevine/internal/base/peer"
 )
@@ -16,7 +17,7 @@ import (
 var Call = peer.Post[Request, Report]("/node/stats").ToReadOnly().FromReadOnly()
 
 // NewService returns the collector of a node. state is Options.State.
-func NewService(n *service.Node, state func() NodeReport) *Collector {
+func NewService(n *gatewaynode.Node, state func() NodeReport) *Collector {
 	o := Options{ID: n.ID, Name: n.Name, State: state}
 	if n.Gateway != nil {
 		o.Table = func() Table { return n.Gateway.Table() }

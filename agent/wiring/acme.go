@@ -43,7 +43,7 @@ func (s *Set) acmeService() service.Service {
 	s.Gateway.Certificates().SetChallenges(s.acme.TLSAnswer)
 	var swapped notify.Signal
 	return service.Service{
-		OnTable: func(*gateway.Table) { swapped.Notify() },
+		OnSwap: swapped.Notify,
 		Run: func(ctx context.Context) error {
 			if !s.awaitACME(ctx, &swapped) {
 				return nil

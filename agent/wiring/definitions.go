@@ -55,7 +55,7 @@ func (s *Set) definitionService() service.Service {
 	})
 	var swapped notify.Signal
 	return service.Service{
-		OnTable: func(*gateway.Table) { swapped.Notify() },
+		OnSwap: swapped.Notify,
 		Run: func(ctx context.Context) error {
 			r := &recorder{Set: s, offers: map[string]offer{}}
 			for ctx.Err() == nil {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/gateway/auth/dpop"
 	"grapevine/internal/base/peer"
 )
@@ -17,7 +17,7 @@ import (
 var proofCall = peer.Post[dpop.Use, dpop.Decision]("/node/proof").FromReadOnly().Within(time.Second)
 
 // connectProofs joins the ledger of a node's gateway to the ledgers of its cluster.
-func connectProofs(n *service.Node) {
+func connectProofs(n *gatewaynode.Node) {
 	if n.Peers == nil {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 
 	"grapevine/agent/events"
 	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/gateway/overload/pressure"
 	"grapevine/internal/base/finding"
 )
@@ -13,7 +14,7 @@ import (
 // This file names the clusters and routes whose requests fill the memory of a node.
 
 // pressureService returns the service of a node with a gateway.
-func pressureService(n *service.Node) service.Service {
+func pressureService(n *gatewaynode.Node) service.Service {
 	guard := n.Gateway.MemoryGuard()
 	describe := func(c pressure.Culprit) (subject events.Subject, reason string) {
 		return events.Subject{Cluster: c.Cluster, Route: c.Route}, fmt.Sprintf("new ones get 503, to stay within %d MiB", guard.Limit()>>20)

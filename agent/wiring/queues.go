@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/gateway/upstream/queue"
 	"grapevine/internal/base/peer"
 	"grapevine/internal/base/sleep"
@@ -22,7 +23,7 @@ var queueStream = peer.NewStream("/node/queues").FromReadOnly()
 const queueRecheck = time.Second
 
 // queueService returns the service. A node without a gateway has no queues, but owns queues for other nodes.
-func queueService(n *service.Node) service.Service {
+func queueService(n *gatewaynode.Node) service.Service {
 	if n.Peers == nil {
 		return service.Service{}
 	}
@@ -57,7 +58,7 @@ func queueService(n *service.Node) service.Service {
 }
 
 // updateQueueOwners tells the queues about the nodes. changed is closed when they may have changed.
-func updateQueueOwners(n *service.Node, queues *queue.Set) (changed <-chan struct{}, unsettled bool) {
+func updateQueueOwners(n *gatewaynode.Node, queues *queue.Set) (changed <-chan struct{}, unsettled bool) {
 	gateways, changed := n.Peers.Gateways()
 	absent, cutOff := n.Peers.Absent()
 	unsettled = len(absent) > 0 || cutOff
@@ -75,7 +76,7 @@ func updateQueueOwners(n *service.Node, queues *queue.Set) (changed <-chan struc
 }
 
 // withoutDrained leaves out the drained owners, unless none would remain.
-func withoutDrained(n *service.Node, owners []queue.Node) []queue.Node {
+func withoutDrained(n *gatewaynode.Node, owners []queue.Node) []queue.Node {
 	staying := xslices.Without(owners, func(owner queue.Node) bool { return n.IsDrained(owner.ID) })
 	if len(staying) == 0 {
 		return owners

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/gateway/upstream/queue"
 	"grapevine/internal/base/peer"
 	"grapevine/internal/base/xslices"
@@ -27,7 +28,7 @@ func TestDrainedNodeOwnsNoQueue(t *testing.T) {
 		"another node serves": {serving, "b"},
 		"all are drained":     {drained, "a b"},
 	} {
-		n := &service.Node{Peers: members{facts: map[string]peer.Facts{"a": drained, "b": row.b}}}
+		n := &gatewaynode.Node{Node: service.Node{Peers: members{facts: map[string]peer.Facts{"a": drained, "b": row.b}}}}
 		owners := withoutDrained(n, []queue.Node{{ID: "a"}, {ID: "b"}})
 		if got := strings.Join(xslices.Map(owners, func(n queue.Node) string { return n.ID }), " "); got != row.want {
 			t.Errorf("%s: got the owners %q, want %q", name, got, row.want)

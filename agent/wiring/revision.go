@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"grapevine/agent/service"
-	"grapevine/gateway"
 	"grapevine/internal/base/sleep"
 )
 
@@ -14,8 +13,8 @@ func (s *Set) revisionService() service.Service {
 	case s.cluster == nil:
 		return service.Service{}
 	case s.Gateway != nil:
-		return service.Service{OnTable: func(t *gateway.Table) {
-			if t.IsCanary() {
+		return service.Service{OnSwap: func() {
+			if t := s.Gateway.Table(); t.IsCanary() {
 				s.cluster.ServedCanary(t.Rev(), t.OperatorHash())
 			} else {
 				s.cluster.Served(t.Rev(), t.OperatorHash())

@@ -28,7 +28,7 @@ func (s *Set) tracingService() service.Service {
 			}
 			return nil
 		},
-		OnTable: func(t *gateway.Table) { s.tracing.Use(tracingConfig(t)) },
+		OnSwap: func() { s.tracing.Use(tracingConfig(s.Gateway.Table())) },
 		Metrics: []prometheus.Collector{
 			service.Counter("grapevine_trace_spans_sent_total", "Spans of requests that the OpenTelemetry collector has accepted.", s.tracing.Sent),
 			service.Counter("grapevine_trace_spans_dropped_total", "Spans of requests that were dropped because the OpenTelemetry collector was too slow, could not be reached or refused them.", s.tracing.Dropped),

@@ -3,18 +3,18 @@ package controller
 import (
 	"slices"
 
-	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/kv"
 )
 
 // yields reports whether this node should give up the controller: it is drained, and a node that is not drained can run the
 // controller.
-func yields(n *service.Node) bool {
+func yields(n *gatewaynode.Node) bool {
 	return n.IsDrained(n.ID) && anyState(n.Store.View(), func(node string, s state) bool { return s.Problem == "" && !n.IsDrained(node) })
 }
 
 // MustYield reports whether this node should give up the controller, but is still running it. A drain waits until that is false.
-func MustYield(n *service.Node) bool {
+func MustYield(n *gatewaynode.Node) bool {
 	return yields(n) && anyState(n.Store.View(), func(node string, s state) bool { return node == n.ID && s.Working })
 }
 

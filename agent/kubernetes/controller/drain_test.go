@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/internal/base/peer"
 	"grapevine/kv"
 	"grapevine/kv/ephemeral"
@@ -19,7 +20,7 @@ func (c drained) Facts(id string) (peer.Facts, bool) { return peer.Facts{Drained
 
 func TestDrainedNodeYieldsOnlyToAWorkingStandby(t *testing.T) {
 	f := newFixture(t)
-	n := &service.Node{ID: "a", Store: f.o.Store, Peers: drained{id: "a"}}
+	n := &gatewaynode.Node{Node: service.Node{ID: "a", Store: f.o.Store, Peers: drained{id: "a"}}}
 	f.o.Yields = func() bool { return yields(n) }
 	f.thing("a", route("a", "one"))
 	c, _ := f.run()

@@ -12,6 +12,7 @@ import (
 	"grapevine/agent/kubernetes/kuberoutes"
 	"grapevine/agent/kubernetes/translate"
 	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/gateway"
 	"grapevine/internal/base/finding"
 	"grapevine/kv"
@@ -19,7 +20,7 @@ import (
 
 // NewService returns the service that runs the controller, unless settings is nil. Every gateway reports its problems. See
 // Options for refuses.
-func NewService(n *service.Node, settings *Settings, refuses func(netip.AddrPort) bool) service.Service {
+func NewService(n *gatewaynode.Node, settings *Settings, refuses func(netip.AddrPort) bool) service.Service {
 	var c *Controller
 	alarms := func() (alarms finding.Alarms) {
 		if problem, _ := Problem(n.Store.View(), n.Clock.Now()); problem != "" {
@@ -69,7 +70,7 @@ func NewService(n *service.Node, settings *Settings, refuses func(netip.AddrPort
 }
 
 // waiting returns the function for Service.Waiting.
-func waiting(n *service.Node, hasController bool) func() string {
+func waiting(n *gatewaynode.Node, hasController bool) func() string {
 	// A node with the controller may have other routes. It must not lose their requests when an upgrade ends.
 	var released atomic.Bool
 	return func() string {
@@ -93,7 +94,7 @@ func newTranslator(g *gateway.Gateway) func(kuberoutes.Input) kuberoutes.Output 
 	}
 }
 
-func prepare(ctx context.Context, n *service.Node) error {
+func prepare(ctx context.Context, n *gatewaynode.Node) error {
 	if n.Cluster == nil {
 		return nil
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"grapevine/agent/operation"
-	"grapevine/gateway"
 	"grapevine/gateway/limit/usage"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -69,7 +68,7 @@ func stateOf(s *spec.Consumer, now time.Time) string {
 	return "active"
 }
 
-func statusOf(t *gateway.Table, name string, s *spec.Consumer, now time.Time) ConsumerStatus {
+func statusOf(t operation.Table, name string, s *spec.Consumer, now time.Time) ConsumerStatus {
 	status := ConsumerStatus{Name: name, State: stateOf(s, now)}
 	if s != nil {
 		status.Plan, status.Keys, status.Password = string(s.Plan()), len(s.Keys), s.Password != ""

@@ -14,7 +14,7 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/agent/events"
-	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/agent/service/maintenanceservice"
 	"grapevine/gateway"
 	"grapevine/internal/base/finding"
@@ -36,7 +36,7 @@ type Crashes struct {
 	// the first crash.
 	IsDismissed func(route string, at time.Time) bool
 
-	node *service.Node
+	node *gatewaynode.Node
 
 	mu   sync.Mutex      // guards list and gaps
 	list []crash         // the oldest first
@@ -55,7 +55,7 @@ type crash struct {
 func (c crash) isUnexpected() bool { return !c.inMaintenance && c.FailedTrial == "" }
 
 // New returns an empty list, with the missing instances that the node knew of before its start.
-func New(n *service.Node) *Crashes {
+func New(n *gatewaynode.Node) *Crashes {
 	c := &Crashes{node: n, gaps: map[string]*gap{}, IsDismissed: func(string, time.Time) bool { return false }}
 	c.loadGaps()
 	return c

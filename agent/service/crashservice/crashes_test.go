@@ -7,6 +7,7 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/internal/base/clock"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
@@ -20,7 +21,7 @@ func simulate(t *testing.T, test func(*testing.T, *Crashes)) {
 			t.Fatal(err)
 		}
 		defer store.Close()
-		test(t, New(&service.Node{Store: store, Clock: clock.New(nil)}))
+		test(t, New(&gatewaynode.Node{Node: service.Node{Store: store, Clock: clock.New(nil)}}))
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"grapevine/agent/events"
 	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/gateway"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/rollout"
@@ -17,7 +18,7 @@ import (
 )
 
 // NewService returns the service that watches what clusters discover. See Options for open and refuses.
-func NewService(n *service.Node, open func(name string) (Source, error), refuses func(netip.AddrPort) bool) service.Service {
+func NewService(n *gatewaynode.Node, open func(name string) (Source, error), refuses func(netip.AddrPort) bool) service.Service {
 	w := New(Options{
 		Node: kv.OwnerID(n.ID), Store: n.Store, Open: open, Gateways: func() []kv.OwnerID { return gatewayIDs(n.Peers) }, Refuses: refuses, Logger: n.Logger,
 	})
@@ -27,7 +28,8 @@ func NewService(n *service.Node, open func(name string) (Source, error), refuses
 	var last *gateway.Table
 	return service.Service{
 		Run: w.Run, HandOver: w.Stop, Alarms: w.alarms, Problems: w.lastingProblems, Metrics: []prometheus.Collector{discoveryMetrics{w}},
-		OnTable: func(t *gateway.Table) {
+		OnSwap: func() {
+			t := n.Gateway.Table()
 			// In this order, a service that both versions need in turn is never without a cluster, and keeps its watch.
 			if t.IsCanary() {
 				w.watchBaseline(t, n.Store.View())

@@ -111,9 +111,11 @@ func (h *Handler) instances(c *operation.Call) error {
 		})
 	}
 	list.Instances = operation.Only(list.Instances, func(i Instance) bool { return c.OwnsCluster(i.Route) })
-	list.Services = operation.Only(c.OwnServices(), func(s gateway.ServiceStatus) bool {
-		return c.Query["route"] == "" || strings.EqualFold(c.Query["route"], s.ID)
-	})
+	if h.Gateway != nil {
+		list.Services = operation.Only(h.Gateway.Table().OwnServices(c.OwnsCluster), func(s gateway.ServiceStatus) bool {
+			return c.Query["route"] == "" || strings.EqualFold(c.Query["route"], s.ID)
+		})
+	}
 	return c.OK(list)
 }
 

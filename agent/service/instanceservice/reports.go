@@ -10,7 +10,7 @@ import (
 
 	"grapevine/agent/announcing"
 	"grapevine/agent/operation"
-	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/gateway"
 	"grapevine/internal/base/peer"
 	"grapevine/internal/base/xslices"
@@ -77,10 +77,10 @@ type Reports struct {
 }
 
 // Reporter asks the gateways for their reports, and answers for the gateway of its node.
-type Reporter struct{ node *service.Node }
+type Reporter struct{ node *gatewaynode.Node }
 
 // NewReporter returns the Reporter of a node, and adds its call to the router.
-func NewReporter(n *service.Node) *Reporter {
+func NewReporter(n *gatewaynode.Node) *Reporter {
 	s := &Reporter{n}
 	if n.Gateway != nil {
 		reportCall.Serve(n.Router, s.answer)

@@ -17,8 +17,8 @@ import (
 var Call = peer.Post[Request, Response]("/node/keyset").OfLeader().FromReadOnly()
 
 // NewService returns the service that keeps the public keys of token issuers up to date, and its manager.
-func NewService(n *service.Node) (*Manager, service.Service) {
-	o := Options{Name: n.Name, Store: n.Store, Gateway: n.Gateway, Propose: n.Propose, Clock: n.Clock, Logger: n.Logger}
+func NewService(n *service.Node, g Gateway) (*Manager, service.Service) {
+	o := Options{Name: n.Name, Store: n.Store, Gateway: g, Propose: n.Propose, Clock: n.Clock, Logger: n.Logger}
 	if n.Cluster != nil {
 		o.Cluster = nodeCluster{n.Cluster, n.Peers}
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/agent/stats"
 	"grapevine/internal/base/peer"
 )
@@ -43,12 +43,12 @@ type MaintenanceCounts struct {
 // Service checks maintenances against the traffic of all gateways, and answers such questions from other nodes. It is safe for
 // concurrent use.
 type Service struct {
-	node  *service.Node
+	node  *gatewaynode.Node
 	stats *stats.Collector
 }
 
 // New returns the service of a node with a gateway, and lets other nodes call it.
-func New(n *service.Node, collector *stats.Collector) *Service {
+func New(n *gatewaynode.Node, collector *stats.Collector) *Service {
 	s := &Service{node: n, stats: collector}
 	loadCall.Serve(n.Router, s.measure)
 	countsCall.Serve(n.Router, s.count)
@@ -75,7 +75,7 @@ func (s *Service) count(_ context.Context, w Window) (c MaintenanceCounts, _ err
 
 // askGateways sends a call to the live gateways that a window affects, including this node, and returns their answers in no particular
 // order. missing has the sorted names of the nodes whose calls have failed.
-func askGateways[In, Out any](ctx context.Context, n *service.Node, w Window, call peer.Call[In, Out], in In) (answers []Out, missing []string) {
+func askGateways[In, Out any](ctx context.Context, n *gatewaynode.Node, w Window, call peer.Call[In, Out], in In) (answers []Out, missing []string) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	names := map[string]string{n.ID: n.Name}

@@ -7,10 +7,8 @@ import (
 
 	"grapevine/agent/apitoken"
 	"grapevine/agent/operation"
-	"grapevine/gateway"
 	"grapevine/gateway/httpcache/purge"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/xslices"
 )
 
 // Purged is the response to POST /v1/cache/purge.
@@ -94,8 +92,7 @@ func checkPurgedRoute(c *operation.Call, id string) error {
 	if id == "" || table == nil {
 		return nil
 	}
-	all := xslices.Map(table.Routes(), func(r gateway.RouteStatus) string { return r.ID })
-	own := operation.Only(all, c.OwnsRoute)
+	own := operation.Only(table.RouteIDs(), c.OwnsRoute)
 	if slices.Contains(own, id) {
 		return nil
 	}

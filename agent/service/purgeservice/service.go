@@ -22,12 +22,19 @@ var (
 	callInvalidations = peer.Post[purge.Batch, peer.None]("/node/invalidations").Within(timeout).ToReadOnly()
 )
 
-// New returns the service for purges, and its spreader.
-func New(n *service.Node) (*purge.Spreader, service.Service) {
+// Gateway is the part of this node's gateway that the services need.
+type Gateway interface {
+	PurgeCache(purge.Purge)
+	CacheUsed() <-chan struct{}
+	OnCacheInvalidation(share func(url string))
+}
+
+// New returns the service for purges, and its spreader. g is nil if the node runs no gateway.
+func New(n *service.Node, g Gateway) (*purge.Spreader, service.Service) {
 	apply, link := func(purge.Purge) {}, purge.Link(alone{n.ID: n.Name})
 	var used <-chan struct{}
-	if n.Gateway != nil {
-		apply, used = n.Gateway.PurgeCache, n.Gateway.CacheUsed()
+	if g != nil {
+		apply, used = g.PurgeCache, g.CacheUsed()
 	}
 	log, hasHeads := purge.NewLog(apply), false
 	log.UseClock(n.Clock)
@@ -59,18 +66,18 @@ func withoutPurges(m purge.Message) purge.Message { return purge.Message{Heads: 
 
 // NewInvalidations returns the service that brings what writes remove from the cache to the other gateways, for
 // cache.invalidateAllNodes.
-func NewInvalidations(n *service.Node) service.Service {
+func NewInvalidations(n *service.Node, g Gateway) service.Service {
 	if n.Peers == nil {
 		return service.Service{Metrics: droppedInvalidations(func() (uint64, uint64) { return 0, 0 })}
 	}
 	invalidator := purge.NewInvalidator(n.ID, Link{n.Peers})
-	n.Gateway.OnCacheInvalidation(func(url string) {
+	g.OnCacheInvalidation(func(url string) {
 		if !n.ReadOnly() { // the others would refuse it
 			invalidator.Add(url)
 		}
 	})
 	callInvalidations.Serve(n.Router, func(_ context.Context, b purge.Batch) (peer.None, error) {
-		return peer.None{}, b.Apply(n.Gateway.PurgeCache)
+		return peer.None{}, b.Apply(g.PurgeCache)
 	})
 	return service.Service{Metrics: droppedInvalidations(invalidator.Dropped), Run: func(ctx context.Context) error {
 		<-ctx.Done()

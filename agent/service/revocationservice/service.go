@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"grapevine/agent/service"
+	"grapevine/gateway/auth/login"
 	"grapevine/gateway/auth/revocation"
 	"grapevine/internal/base/peer"
 	"grapevine/kv"
@@ -22,10 +23,16 @@ type logoutToken struct {
 // The provider decides the result of this call, so read-only edges may make it.
 var callLogout = peer.Post[logoutToken, peer.None]("/node/logout").OfLeader().FromReadOnly()
 
+// Gateway is the part of this node's gateway that the service needs.
+type Gateway interface {
+	Sessions() *login.Sessions
+	Wait(context.Context, kv.Rev) error
+}
+
 // New returns the service.
-func New(n *service.Node) service.Service {
-	sessions := n.Gateway.Sessions()
-	sessions.SetCluster(sessionCluster{n})
+func New(n *service.Node, g Gateway) service.Service {
+	sessions := g.Sessions()
+	sessions.SetCluster(sessionCluster{n, g})
 	CallRenew.Serve(n.Router, sessions.Renew)
 	callLogout.Serve(n.Router, func(ctx context.Context, l logoutToken) (peer.None, error) {
 		return peer.None{}, sessions.LogOut(ctx, l.Provider, l.Token)
@@ -37,7 +44,10 @@ func New(n *service.Node) service.Service {
 }
 
 // sessionCluster implements login.Cluster.
-type sessionCluster struct{ *service.Node }
+type sessionCluster struct {
+	*service.Node
+	gateway Gateway
+}
 
 func (n sessionCluster) Renew(ctx context.Context, session string, request json.RawMessage) (json.RawMessage, bool) {
 	if n.Peers == nil {
@@ -58,7 +68,7 @@ func (n sessionCluster) Revoke(ctx context.Context, e *revocation.Entry, id stri
 	if err != nil {
 		return err
 	}
-	return n.Gateway.Wait(ctx, result.Rev)
+	return n.gateway.Wait(ctx, result.Rev)
 }
 
 // PassLogout lets the leader verify the token and write its revocation. It returns when this node serves that.
@@ -69,7 +79,7 @@ func (n sessionCluster) PassLogout(ctx context.Context, provider, token string) 
 	if err := n.Cluster.Read(ctx); err != nil {
 		return err
 	}
-	return n.Gateway.Wait(ctx, n.Store.View().Rev())
+	return n.gateway.Wait(ctx, n.Store.View().Rev())
 }
 
 const (

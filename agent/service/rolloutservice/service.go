@@ -6,6 +6,7 @@ import (
 	"grapevine/agent/events"
 	"grapevine/agent/review"
 	"grapevine/agent/service"
+	"grapevine/agent/service/gatewaynode"
 	"grapevine/gateway/rollout"
 	"grapevine/internal/base/peer"
 	"grapevine/kv"
@@ -19,7 +20,7 @@ var (
 )
 
 // Of returns the Decider of a node. The node may get its gateway and its cluster later.
-func Of(n *service.Node) *Decider {
+func Of(n *gatewaynode.Node) *Decider {
 	return New(Options{
 		Name: n.Name, Store: n.Store, Logger: n.Logger, Leads: n.Leads, Now: n.Clock.Now, KnowsTime: n.KnowsTime, Check: n.Check,
 		Review:  func() review.Node { return review.Of(n.Gateway) },
@@ -55,7 +56,7 @@ func Members(peers peer.Cluster) (members []Member) {
 }
 
 // Service ends canaries and unconfirmed changes while this node leads, and reports the requests of its gateway.
-func (d *Decider) Service(n *service.Node) service.Service {
+func (d *Decider) Service(n *gatewaynode.Node) service.Service {
 	CallReport.Serve(n.Router, func(ctx context.Context, q rollout.Request) (rollout.Report, error) { return d.o.Ask(ctx, n.ID, q) })
 	CallProgress.Serve(n.Router, func(context.Context, peer.None) (Progress, error) { return d.LocalProgress(), nil })
 	return service.Service{Run: d.Run}

@@ -13,7 +13,6 @@ import (
 
 	"grapevine/agent/operation"
 	"grapevine/agent/review"
-	"grapevine/gateway"
 	"grapevine/gateway/rollout"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/userinput"
@@ -319,7 +318,7 @@ func endOfCanary(before kv.View, ops []kv.Op, dryRun bool) string {
 }
 
 // stillOpen returns a notice if keys of a canary reject requests that the other nodes still accept.
-func (s *Start) stillOpen(table *gateway.Table, before kv.View, ops []kv.Op, keys []kv.Key) []spec.Fault {
+func (s *Start) stillOpen(table operation.Table, before kv.View, ops []kv.Op, keys []kv.Key) []spec.Fault {
 	result, _ := review.After(before, ops) // the leader has accepted these operations
 	tightened := xslices.Without(keys, func(key kv.Key) bool {
 		old, _ := before.Get(key)

@@ -11,13 +11,18 @@ import (
 
 var call = peer.Post[tail.Request, tail.Batch]("/node/tail").ToReadOnly()
 
-// New returns the collector of a node. It does nothing until somebody asks.
-func New(n *service.Node) *tail.Collector {
+// Gateway is the part of this node's gateway that the service needs.
+type Gateway interface {
+	Tail(tail.Request) (tail.Batch, error)
+}
+
+// New returns the collector of a node. g is nil if it runs no gateway. The collector does nothing until somebody asks.
+func New(n *service.Node, g Gateway) *tail.Collector {
 	answer := func(_ context.Context, r tail.Request) (tail.Batch, error) {
-		if n.Gateway == nil {
+		if g == nil {
 			return tail.Batch{}, nil
 		}
-		return n.Gateway.Tail(r)
+		return g.Tail(r)
 	}
 	call.Serve(n.Router, answer)
 	return &tail.Collector{Ask: func(ctx context.Context, node string, r tail.Request) (tail.Batch, error) {

@@ -21,10 +21,13 @@ const SnapshotPrefix = "cluster/quotas/"
 const MaxSnapshotBytes = 256 << 20
 
 // Counts gives the API the counts of the cluster's quotas, also on a node without a gateway.
-type Counts struct{ node *service.Node }
+type Counts struct {
+	node *service.Node
+	own  *usage.Quotas // nil without a gateway
+}
 
-// CountsOf returns the counts that a node can reach.
-func CountsOf(n *service.Node) *Counts { return &Counts{n} }
+// CountsOf returns the counts that a node can reach. own has those of its gateway, or is nil.
+func CountsOf(n *service.Node, own *usage.Quotas) *Counts { return &Counts{n, own} }
 
 func (c *Counts) link() quotaLink { return quotaLink{Link{c.node.ID, c.node.Peers}} }
 
@@ -47,7 +50,7 @@ func (c *Counts) Lacking(ctx context.Context) []string {
 	_, names, lacking := c.gateways()
 	ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
 	defer cancel()
-	for _, id := range c.node.Gateway.Usage().Quotas.Lacking(ctx, c.link()) {
+	for _, id := range c.own.Lacking(ctx, c.link()) {
 		lacking = append(lacking, names[id])
 	}
 	slices.Sort(lacking)
@@ -57,8 +60,8 @@ func (c *Counts) Lacking(ctx context.Context) []string {
 // current returns this gateway's counts. A node without a gateway copies them, and returns the names of the nodes that it
 // has failed to copy from.
 func (c *Counts) current(ctx context.Context) (_ *usage.Quotas, failed []string) {
-	if c.node.Gateway != nil {
-		return c.node.Gateway.Usage().Quotas, nil
+	if c.own != nil {
+		return c.own, nil
 	}
 	quotas := usage.NewQuotas()
 	quotas.Now = c.node.Clock.Now
@@ -82,7 +85,7 @@ func (c *Counts) Save(ctx context.Context) (entries []kv.Entry, lacking []string
 	}
 	quotas, lacking := c.current(ctx)
 	switch {
-	case c.node.Gateway != nil && quotas.IsOn():
+	case c.own != nil && quotas.IsOn():
 		lacking = c.Lacking(ctx)
 	case !quotas.IsOn() && !hasQuota(c.node.Store.View()):
 		return nil, nil
@@ -129,8 +132,8 @@ func (c *Counts) Restore(ctx context.Context, parts [][]byte) (reached int, miss
 		}
 		return nil
 	}
-	if c.node.Gateway != nil && send(c.node.Gateway.Usage().Quotas.Receive) == nil {
-		c.node.Gateway.Usage().Quotas.SaveNow()
+	if c.own != nil && send(c.own.Receive) == nil {
+		c.own.SaveNow()
 		reached++
 	}
 	ids, names, missed := c.gateways()

@@ -26,10 +26,10 @@ const (
 	gatherTimeout = time.Second
 )
 
-// NewQuotas returns the service for quotas. If file is empty, the counts are only in memory.
-func NewQuotas(n *service.Node, file string) service.Service {
-	quotas := n.Gateway.Usage().Quotas
-	link := CountsOf(n).link()
+// Service returns the service for the quotas of a node with a gateway. If file is empty, the counts are only in memory.
+func (c *Counts) Service(file string) service.Service {
+	n, quotas := c.node, c.own
+	link := c.link()
 	quotas.Node = n.ID
 	quotas.DoubtDate()
 	if file != "" {
@@ -107,11 +107,11 @@ func (l quotaLink) Fetch(ctx context.Context, node string, q usage.Query) (usage
 
 // Reset resets the quotas of a consumer, and waits until all living nodes know of it or ctx is done. It returns the number of
 // requests that no longer count.
-func Reset(ctx context.Context, n *service.Node, consumer string) (forgiven int64, applied operation.Applied) {
+func (c *Counts) Reset(ctx context.Context, consumer string) (forgiven int64, applied operation.Applied) {
 	began := time.Now()
-	quotas := n.Gateway.Usage().Quotas
-	link := CountsOf(n).link()
-	others, _, _ := CountsOf(n).gateways()
+	n, quotas := c.node, c.own
+	link := c.link()
+	others, _, _ := c.gateways()
 	gathering, cancel := context.WithTimeout(ctx, gatherTimeout)
 	defer cancel()
 	peer.Each(others, peer.AllNodes, func(_ int, id string) { // requests that are not reported yet must be forgiven too

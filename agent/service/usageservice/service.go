@@ -22,8 +22,7 @@ var (
 )
 
 // New returns the service. If file is empty, the counts are only in memory.
-func New(n *service.Node, file string) service.Service {
-	counts := n.Gateway.Usage()
+func New(n *service.Node, counts *usage.Set, file string) service.Service {
 	if file != "" {
 		if err := counts.Load(file); err != nil {
 			n.Logger.Warn("can't read the saved counts of rate limits; only those that other nodes know remain", "err", err)
