@@ -95,16 +95,22 @@ func (s *oneSubscription) Abort(match func(by any, client netip.Addr) bool) int 
 
 func TestDrainSparesTheSubscriptionsOfALastResortThatServes(t *testing.T) {
 	t.Parallel()
-	a := gatewaytest.AnnounceTo(t, gatewaytest.Start(t, ""))
-	address := gatewaytest.Backend(t, "a")
-	drainOnHost(a, address, "lastResort", "true")
-	server := a.Gateway.ToDraining(&oneSubscription{Cluster: "r", Destination: address}, a.Gateway.Instances()[0].Owner)
-	all := func(any, netip.Addr) bool { return true }
-	if server.Abort(all) != 0 {
-		t.Error("the subscription was ended, although its client can only return to the same instance")
-	}
-	a.Announce("r/b", "/r", gatewaytest.Backend(t, "b"))
-	if server.Abort(all) != 1 {
-		t.Error("the subscription was spared, although another instance can take it")
+	for _, hasOtherPath := range []bool{false, true} {
+		a := gatewaytest.AnnounceTo(t, gatewaytest.Start(t, ""))
+		if hasOtherPath { // these stay elected
+			a.Announce("r/x", "/other", gatewaytest.Backend(t, "x"))
+			a.Announce("r/y", "/other", gatewaytest.Backend(t, "y"))
+		}
+		address := gatewaytest.Backend(t, "a")
+		drainOnHost(a, address, "lastResort", "true")
+		server := a.Gateway.ToDraining(&oneSubscription{Cluster: "r", Destination: address}, a.Gateway.Instances()[0].Owner)
+		all := func(any, netip.Addr) bool { return true }
+		if server.Abort(all) != 0 {
+			t.Errorf("with another path: %t: the subscription was ended, although it can only return to the same instance", hasOtherPath)
+		}
+		a.Announce("r/b", "/r", gatewaytest.Backend(t, "b"))
+		if server.Abort(all) != 1 {
+			t.Errorf("with another path: %t: the subscription was spared, although another instance can take it", hasOtherPath)
+		}
 	}
 }
