@@ -150,7 +150,7 @@ func (p *Plan) BackendSetsAt(backends []string) []string {
 }
 
 // BackendSet returns a short name that is equal for all routes that name the same backends, or "" if r names none.
-func (r *Route) BackendSet() string { return nameOfSet(r.ownDeliveries(Configured).written()) }
+func (r *Route) BackendSet() string { return nameOfSet(r.appendDeliveries(nil, Configured).written()) }
 
 func nameOfSet(backends []string) string {
 	if len(backends) == 0 {
@@ -253,20 +253,23 @@ func (v *Result) backendEntries(key string) (entries []string) {
 		}
 	}
 	for _, r := range v.Routes() {
-		place, set := placeListing, ""
+		place := placeListing
 		if r.Restricted || r.NeedsToken() || r.Protects() {
 			place = placeOfGuard
 		}
-		backends, starts := r.ownDeliveries(Configured).written(), r.PathStarts()
+		backends := r.appendDeliveries(nil, Configured).written()
 		if r.DecidesAccess() && slices.Contains(v.ProtectingRoutes(), r) {
-			set = nameOfSet(backends)
-		}
-		for _, backend := range backends {
-			for _, start := range starts {
-				entries = append(entries, backend+" "+place+start+" "+key)
-			}
-			if set != "" {
+			set := nameOfSet(backends)
+			for _, backend := range backends {
 				entries = append(entries, backend+" "+placeOfSet+set)
+			}
+		}
+		if r.Cluster != nil && r.Cluster.Named { // it may take the place of the route's own backends
+			backends = []string{r.Cluster.ID}
+		}
+		for _, start := range r.PathStarts() {
+			for _, backend := range backends {
+				entries = append(entries, backend+" "+place+start+" "+key)
 			}
 		}
 	}

@@ -57,7 +57,7 @@ type Deliveries []Delivery
 // tenants are last, once for each cluster however many tenants have it, and cost nothing unless they are wanted. r may be nil, or
 // belong to another plan.
 func (p *Plan) Deliveries(r *Route, wanted Reason) Deliveries {
-	all := r.ownDeliveries(wanted)
+	all := r.appendDeliveries(nil, wanted)
 	for i := range all {
 		d := &all[i]
 		if d.ref != nil {
@@ -77,19 +77,23 @@ func (p *Plan) Deliveries(r *Route, wanted Reason) Deliveries {
 	return all
 }
 
-// TenantDeliveries returns the deliveries that answer the requests of one tenant. replacements is its Tenant.Replacements. A tenant
-// that replaces some parts of a split reaches none of the others.
+// TenantDeliveries returns the deliveries that answer the requests of one tenant. replacements is its Tenant.Replacements.
 func (p *Plan) TenantDeliveries(r *Route, replacements map[string]string) Deliveries {
-	all := p.Deliveries(r, Direct)
-	isShared := func(d Delivery) bool { return replacements[d.ID] == "" }
-	if !slices.ContainsFunc(all, func(d Delivery) bool { return !isShared(d) }) {
-		return all
-	}
-	all = slices.DeleteFunc(all, isShared)
+	all := p.Deliveries(r, Direct).keepForTenant(replacements)
 	for i, d := range all {
-		all[i] = p.replaced(d, replacements[d.ID])
+		if key := replacements[d.ID]; key != "" {
+			all[i] = p.replaced(d, key)
+		}
 	}
 	return all
+}
+
+// keepForTenant deletes the parts of a split that a tenant doesn't reach. One that replaces some parts reaches none of the others.
+func (ds Deliveries) keepForTenant(replacements map[string]string) Deliveries {
+	if !slices.ContainsFunc(ds, func(d Delivery) bool { return replacements[d.ID] != "" }) {
+		return ds
+	}
+	return slices.DeleteFunc(ds, func(d Delivery) bool { return replacements[d.ID] == "" })
 }
 
 // replaced returns the delivery for a tenant that has the cluster with a key in place of the cluster of shared.
@@ -100,10 +104,10 @@ func (p *Plan) replaced(shared Delivery, key string) Delivery {
 	}
 }
 
-// ownDeliveries returns the wanted deliveries that follow from the route alone, without their field Cluster. r may be nil.
-func (r *Route) ownDeliveries(wanted Reason) (all Deliveries) {
+// appendDeliveries appends the wanted deliveries that follow from the route alone, without their field Cluster. r may be nil.
+func (r *Route) appendDeliveries(all Deliveries, wanted Reason) Deliveries {
 	if r == nil {
-		return nil
+		return all
 	}
 	var unserved Reason
 	if r.Forwards() == nil {
@@ -170,7 +174,7 @@ func (ds Deliveries) written() (backends []string) {
 		for _, address := range d.Route.Spec.Backends {
 			backends = append(backends, Destination{Address: address}.Endpoint())
 		}
-		if d.Route.isReplaced || (d.ref != nil && d.ref.Named) { // the cluster with the route's id stands in for them
+		if d.Route.isReplaced { // the instances of the service with its id stand in for them
 			backends = append(backends, d.ID)
 		}
 	}
@@ -182,7 +186,7 @@ func (ds Deliveries) written() (backends []string) {
 func (ds Deliveries) Listed() []string {
 	backends := ds.written()
 	for _, d := range ds {
-		if d.isNamed() {
+		if !d.isToOwnBackends() {
 			backends = append(backends, d.Cluster.ListedEndpoints()...)
 		}
 	}

@@ -30,14 +30,16 @@ func (p *Plan) isolatedTenants(yield func(*Tenant) bool) {
 	}
 }
 
-// ownAndShared divides the deliveries of a route for a tenant, which may be nil. It reports whether one is to a cluster of the tenant,
-// and returns the ids of the others.
-func (p *Plan) ownAndShared(r *Route, t *Tenant) (hasOwn bool, shared []string) {
-	if t == nil {
-		return false, p.Deliveries(r, Direct).IDs()
+// ownAndShared divides the tenant's deliveries on a route. It reports whether one is to a cluster of the tenant, and returns the ids
+// of the others. t may be nil.
+func (t *Tenant) ownAndShared(r *Route) (hasOwn bool, shared []string) {
+	var replacements map[string]string
+	if t != nil {
+		replacements = t.Replacements
 	}
-	for _, d := range p.TenantDeliveries(r, t.Replacements) {
-		if t.hasCluster(d.ID) {
+	var memory [4]Delivery // a write may ask this for each of 10,000 tenants
+	for _, d := range r.appendDeliveries(memory[:0], Direct).keepForTenant(replacements) {
+		if replacements[d.ID] != "" || hasOwnCluster(replacements, d.ID) {
 			hasOwn = true
 		} else {
 			shared = append(shared, d.ID)
@@ -46,9 +48,9 @@ func (p *Plan) ownAndShared(r *Route, t *Tenant) (hasOwn bool, shared []string) 
 	return hasOwn, shared
 }
 
-// hasCluster reports whether the cluster with an id is one of the tenant's own.
-func (t *Tenant) hasCluster(id string) bool {
-	for _, key := range t.Replacements {
+// hasOwnCluster reports whether the cluster with an id is among a tenant's replacements.
+func hasOwnCluster(replacements map[string]string, id string) bool {
+	for _, key := range replacements {
 		if IDOf(key) == id {
 			return true
 		}
@@ -58,16 +60,19 @@ func (t *Tenant) hasCluster(id string) bool {
 
 // PartlyShared returns a notice if the route's split names a tenant's own cluster itself, beside a shared one, and so sends it to both.
 func (p *Plan) PartlyShared(r *Route) spec.Faults {
-	if len(r.Split) == 0 {
+	if len(r.Split) == 0 || p.Settings.Tenancy == nil {
 		return nil
 	}
-	var moved sharedUse
-	ids := p.Deliveries(r, Direct).IDs()
-	for t := range p.isolatedTenants {
-		if !slices.ContainsFunc(ids, t.hasCluster) {
-			continue
+	var keys []string // of the tenants that have one of its clusters
+	for _, id := range p.Deliveries(r, Share).IDs() {
+		for user := range p.Users.Under(id + " " + TenantPrefix) {
+			keys = append(keys, user[len(id)+1:])
 		}
-		if hasOwn, shared := p.ownAndShared(r, t); hasOwn && shared != nil {
+	}
+	var moved sharedUse
+	for _, key := range xslices.Distinct(keys) {
+		t := p.Results.Get(key).Tenant
+		if hasOwn, shared := t.ownAndShared(r); hasOwn && shared != nil {
 			moved.add(t.ID, shared[0])
 		}
 	}
@@ -86,7 +91,7 @@ func NewlyShared(before, after *Plan) (notices spec.Faults) {
 		}
 		remapped := now == nil || !maps.Equal(now.Spec.Clusters, old.Spec.Clusters)
 		for _, m := range changes.forTenant(old, remapped) {
-			cluster := changes.newlyShared(m, old, now)
+			cluster := m.newlyShared(old, now)
 			if cluster == "" {
 				continue
 			}
@@ -116,11 +121,11 @@ func (p *Plan) tenantAfter(old *Tenant) (now *Tenant, served bool) {
 	return v.Tenant, !v.Tenant.Invalid && v.Tenant.Spec.IsEnabled()
 }
 
-// newlyShared returns the id of a shared cluster to which moved.to sends requests that moved.from sent to the tenant's own cluster, or "".
+// newlyShared returns the id of a shared cluster to which m.to sends requests that m.from sent to the tenant's own cluster, or "".
 // old and now are the tenant before and after the change; now may be nil.
-func (m *routeMoves) newlyShared(moved move, old, now *Tenant) string {
-	hadOwn, sharedBefore := m.before.ownAndShared(moved.from, old)
-	hasOwn, shared := m.after.ownAndShared(moved.to, now)
+func (m move) newlyShared(old, now *Tenant) string {
+	hadOwn, sharedBefore := old.ownAndShared(m.from)
+	hasOwn, shared := now.ownAndShared(m.to)
 	for _, id := range shared {
 		if hadOwn && (!hasOwn || !slices.Contains(sharedBefore, id)) {
 			return id

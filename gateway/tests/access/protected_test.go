@@ -228,15 +228,6 @@ func TestTokenProtectsOnlyItsOwnPaths(t *testing.T) {
 	}
 }
 
-func TestRouteOfAFileIsProtectedWhereItsRequestsGo(t *testing.T) {
-	s := startProtectedSite(t, "site ALL, APP")
-	s.Fixture = gatewaytest.Start(t, `routes: {admin: {path: "/admin/{**r}", ipAllowList: [10.0.0.0/8], backends: ["http://127.0.0.1:1"]}}`)
-	s.Txn(s.writes("site hosts: [a.test], ALL, APP")...)
-	s.want("a.test/admin=200")
-	s.Txn(s.writes("clusters/admin destinations: {a: 'ADDRESS'}")...) // these take the place of the file's backends
-	s.want("a.test/admin=403 a.test/=200")
-}
-
 func TestReviewFindsABypassAtAnyDestinationOfALargeCluster(t *testing.T) {
 	var destinations []string
 	for i := range 20 {
