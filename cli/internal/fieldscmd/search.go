@@ -33,7 +33,7 @@ func search(query string, root command.Command) answer {
 		return score(terms, names, f.Meaning+" "+f.Form)
 	})
 	examples, commands := xslices.Map(tasks, exampleOf), searchCommands(terms, root)
-	if len(tasks) > 0 && matches(terms, tasks[0].Title+" "+tasks[0].Words) == len(terms) {
+	if len(tasks) > 0 && matches(terms, termsOf(tasks[0].Title+" "+tasks[0].Words)) == len(terms) {
 		return answer{Examples: append(examples, commands...), Fields: fields}
 	}
 	return answer{Examples: append(commands, examples...), Fields: fields}
@@ -46,11 +46,11 @@ func searchCommands(terms []string, root command.Command) []example {
 		return example{Task: row[1], Commands: row[:1]}
 	})
 	return best(all, maxCommands, func(e example) int {
-		covered := matches(terms, e.Commands[0]+" "+e.Task)
+		covered := matches(terms, termsOf(e.Commands[0]+" "+e.Task))
 		if covered < min(len(terms), 2) {
 			return 0
 		}
-		return covered * (2*covered + matches(terms, e.Commands[0]))
+		return covered * (2*covered + matches(terms, termsOf(e.Commands[0])))
 	})
 }
 
@@ -87,18 +87,18 @@ func best[T any](items []T, most int, pointsOf func(T) int) (found []T) {
 
 // score rates an item by the terms that it has. Several terms together count most, and names more than the description.
 func score(terms []string, names, description string) int {
-	covered := matches(terms, names+" "+description)
+	ofNames := termsOf(names)
+	all := append(termsOf(description), ofNames...)
+	covered, named := matches(terms, all), matches(terms, ofNames)
 	specific := xslices.Without(terms, func(term string) bool { return slices.Contains(commonTerms, term) })
-	isNamed := matches(terms, names) == len(terms)
-	if len(terms) > 1 && !isNamed && matches(specific, names+" "+description) == 0 {
+	if len(terms) > 1 && named < len(terms) && matches(specific, all) == 0 {
 		return 0
 	}
-	return covered * (covered + 2*matches(terms, names))
+	return covered * (covered + 2*named)
 }
 
-// matches counts the terms in a text. A long term may be the beginning of a word.
-func matches(terms []string, text string) (count int) {
-	words := termsOf(text)
+// matches counts the terms among some words. A long term may be the beginning of a word.
+func matches(terms, words []string) (count int) {
 	for _, term := range terms {
 		if slices.ContainsFunc(words, func(w string) bool { return w == term || (len(term) > 3 && strings.HasPrefix(w, term)) }) {
 			count++
