@@ -35,6 +35,7 @@ func loseMajority(t *testing.T, s *agenttest.Simulation) (survivor *agenttest.Si
 	}
 	s.Network.Heal()
 	survivor.Await("two live nodes", time.Minute, func() bool { return survivor.Alive() == 2 })
+	edge.Await("the loss of the leader", time.Minute, func() bool { return edge.Leader() == "" })
 	return survivor, lost
 }
 
