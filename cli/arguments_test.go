@@ -67,6 +67,7 @@ func TestEmptyWordsAreArguments(t *testing.T) {
 
 // A new flag of a command that changes something must be a limit, or be listed here.
 func TestLimitsOfChangesAreNeverIgnoredSilently(t *testing.T) {
+	t.Parallel()
 	others := strings.Fields(`message reason wait body grace drain deadline retry-after canary canary-period canary-timeout confirm-within
 		max-error-increase max-errors max-slowdown max-latency secrets-key key password-file`)
 	var visit func(c command.Command, path []string)

@@ -13,6 +13,7 @@ import (
 
 // The operator's Ctrl-C, or a pipeline that is canceled, must neither promote nor abort.
 func TestInterruptLeavesTheCanaryRunning(t *testing.T) {
+	t.Parallel()
 	polled := make(chan struct{})
 	var requests atomic.Int32
 	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

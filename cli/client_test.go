@@ -90,6 +90,7 @@ func TestWriteThatIsNotLiveInTime(t *testing.T) {
 
 // If the response to a write is lost, the error says that the change may have been written.
 func TestLostAnswers(t *testing.T) {
+	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
 		if r.URL.Query().Get("message") == "hang" || r.Method == http.MethodGet {

@@ -22,6 +22,7 @@ routes:
 `
 
 func TestApply(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	n.must("config set gateway/routes/shop 'path=/shop/{**rest},backends=http://127.0.0.1:1'")
 	n.must("config set gateway/routes/old path=/old,backends=http://127.0.0.1:3")

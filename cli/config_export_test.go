@@ -13,6 +13,7 @@ import (
 
 // An export contains routes, clusters, tenants and settings, but no secrets. Applying the export changes nothing.
 func TestExport(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	for _, line := range []string{
 		`gateway/routes/shop '{"path":"/shop/{**rest}","backends":["http://127.0.0.1:1"],"timeout":"50s","transforms":{"request":{"set":{"X-A":"${HOME} $${B}"}}}}'`,
@@ -72,6 +73,7 @@ tenants: {}
 }
 
 func TestExportAndApplyListeners(t *testing.T) {
+	t.Parallel()
 	n, dir := startNode(t), t.TempDir()
 	n.must("config set gateway/listeners/office address=http://127.0.0.1:9000")
 	n.must("config set gateway/listeners/https minVersion=1.3")

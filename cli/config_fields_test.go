@@ -27,6 +27,7 @@ func TestFieldsFindsTasksByOtherNames(t *testing.T) {
 }
 
 func TestFields(t *testing.T) {
+	t.Parallel()
 	for query, want := range map[string]string{
 		"":                             "gateway/policies/{name}",
 		"config":                       "config.tracing",
@@ -102,6 +103,7 @@ func TestSearchFindsEachCommand(t *testing.T) {
 }
 
 func TestUnknownFieldLeadsToTheRightOne(t *testing.T) {
+	t.Parallel()
 	for value, want := range map[string]string{
 		"requestHeaders.X-Env=a": "transforms.request", "allow=10.0.0.1": "ipAllowList", "cache.ttl=1m": "cache.lifetime",
 		"cache.maxAge=1m": "cache.lifetime", "sticky=on": "affinity", "host=a.test": "hosts", "retries=2": "retry.attempts",

@@ -43,6 +43,7 @@ const passToA = " proxy_pass http://a.invalid; "
 
 // Each case has requests as for importCase, and texts that the converted file must contain, or after ! must lack.
 func TestImportOfNginxSites(t *testing.T) {
+	t.Parallel()
 	const hash = "$apr1$abcdefgh$5VEbMkemELfbhC5ck.U.z1"
 	const ann = " | Authorization: Basic YW5uOnB3"
 	for name, c := range map[string]struct {

@@ -127,6 +127,7 @@ func importBackend(t *testing.T, name string) (host string) {
 }
 
 func TestImportedRoutesServeRequests(t *testing.T) {
+	t.Parallel()
 	for _, c := range importCases(t, strings.NewReplacer("a.invalid", importBackend(t, "a"), "b.invalid", importBackend(t, "b"))) {
 		t.Run(c.name, func(t *testing.T) {
 			result, err := convertAs(c.name, c.inputs...)

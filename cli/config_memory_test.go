@@ -13,6 +13,7 @@ import (
 )
 
 func TestShortValuesAreRefusedUnderACapOnMemory(t *testing.T) {
+	testutil.Extended(t)
 	const size, most = 3 << 20, 192 << 20
 	readers := map[string]func(spec.Input) error{
 		"configuration": func(in spec.Input) error { _, err := spec.ParseFiles(in); return err },
@@ -50,6 +51,7 @@ func TestShortValuesAreRefusedUnderACapOnMemory(t *testing.T) {
 }
 
 func TestDotsInTheStringsOfTOMLAreNotValues(t *testing.T) {
+	t.Parallel()
 	ranges := strings.Repeat(`"10.1.2.3/32", '10.1.2.4/32', `, 125)
 	var file []byte
 	for i := range 600 {

@@ -144,6 +144,7 @@ func (n exampleNode) visit(path string, cookies ...*http.Cookie) (response *http
 }
 
 func TestTasksOnASiteWithAHostAndTwoServices(t *testing.T) {
+	t.Parallel()
 	n := startExampleNode(t)
 	n.paste(task(t, "match a host name")[0])
 	n.paste(task(t, "block a path")[0])
@@ -180,6 +181,7 @@ func TestTasksOnASiteWithAHostAndTwoServices(t *testing.T) {
 }
 
 func TestFurtherExamplesAreAccepted(t *testing.T) {
+	t.Parallel()
 	n := startExampleNode(t)
 	n.paste("agent config set gateway/config/auth providers.main.authority=https://id.example.com,providers.main.audience=shop")
 	for _, example := range fieldscmd.FurtherExamples() {

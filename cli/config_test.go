@@ -47,6 +47,7 @@ func TestSetPrintsValueAndReceipt(t *testing.T) {
 
 // Shorthand replaces the whole value, which is easy to forget.
 func TestSetNamesRemovedFields(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	n.must("config set gateway/config/tenancy domain=localhost,header=X-Org")
 	const tenancy = "config set gateway/config/tenancy override=allowlist"
@@ -270,6 +271,7 @@ func TestAllFaultsArePrinted(t *testing.T) {
 }
 
 func TestGet(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	n.must(`config set app/doc '{"b":{"c":1},"a":"<&>"}' -m 'the first'`)
 	n.must("config set app/doc 2")
@@ -339,6 +341,7 @@ func TestList(t *testing.T) {
 }
 
 func TestDelete(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	n.must("config set app/a 1")
 	n.must("config set app/b 1")

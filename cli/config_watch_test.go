@@ -147,6 +147,7 @@ func wantAsked(t *testing.T, asked chan string, want string) {
 }
 
 func TestWatchResumesAfterDisconnect(t *testing.T) {
+	t.Parallel()
 	address, asked := scripted(t,
 		"event: sync\nid: 1.3\ndata: {\"rev\":\"1.3\"}\n\n"+
 			"event: put\nid: 1.4\ndata: {\"key\":\"a\",\"value\":1,\"modRev\":\"1.4\"}\n\n"+

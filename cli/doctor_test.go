@@ -96,6 +96,7 @@ func TestDoctor(t *testing.T) {
 }
 
 func TestDoctorPrintsTheListOfProblems(t *testing.T) {
+	t.Parallel()
 	entry := func(k finding.Kind, cause string) problemlist.Attention {
 		return problemlist.Attention{Code: k.Code, Title: "Title", Cause: cause, Command: "agent x"}
 	}

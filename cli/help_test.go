@@ -62,6 +62,7 @@ func checkExample(t *testing.T, name, line string) {
 }
 
 func TestHelpEndsWithValidExamples(t *testing.T) {
+	t.Parallel()
 	avoided := regexp.MustCompile(`\b(gets|got|[Rr]efus\w+|at once|maintenances|breaks? off)\b|(^|\. )So `)
 	var visit func(c command.Command, path []string)
 	visit = func(c command.Command, path []string) {

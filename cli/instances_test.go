@@ -15,6 +15,7 @@ import (
 
 // The command goes to another node than the one at which the instances are announced.
 func TestInstanceWeightAppliesOnAllNodes(t *testing.T) {
+	t.Parallel()
 	nodes := agenttest.Start(t, 2)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -57,6 +58,7 @@ func TestInstanceWeightAppliesOnAllNodes(t *testing.T) {
 
 // The command also goes to a node that has sent the instance no request.
 func TestInstanceThatFailsIsListedAsFailing(t *testing.T) {
+	t.Parallel()
 	nodes := agenttest.Start(t, 2)
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }))
 	defer backend.Close()

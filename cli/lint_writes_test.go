@@ -7,6 +7,7 @@ import (
 )
 
 func TestWritesPrintFindings(t *testing.T) {
+	t.Parallel()
 	const (
 		to       = ",backends=http://127.0.0.1:1"
 		probe    = `: path: gets no requests: the gateway answers probes`
@@ -56,6 +57,7 @@ func TestWritesPrintFindings(t *testing.T) {
 }
 
 func TestFindingsOfAWriteAreLimited(t *testing.T) {
+	t.Parallel()
 	equal, different := "routes:\n", "routes:\n"
 	for i := range 41 {
 		equal += fmt.Sprintf("  r%d: {path: /a, respond: {}}\n", i)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestWaitIdleBeginsNoWindowWhileTheRouteUsesAnotherCluster(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	for _, id := range []string{"shop", "green", "unused"} {
 		backend := httptest.NewServer(http.NotFoundHandler())
@@ -38,6 +39,7 @@ func TestWaitIdleBeginsNoWindowWhileTheRouteUsesAnotherCluster(t *testing.T) {
 }
 
 func TestMergeKeepsOrRemovesAllowReads(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	n.must("config set gateway/routes/shop path=/shop,backends=" + refusingBackend)
 	for _, scope := range []string{"", " --local"} {

@@ -134,6 +134,7 @@ func TestNextStepsShowTheFault(t *testing.T) {
 
 // Most alarms need a broken machine, so this node only claims to have them.
 func TestNextStepsShowEachAlarm(t *testing.T) {
+	t.Parallel()
 	store, err := kv.Open(kv.Options{})
 	if err != nil {
 		t.Fatal(err)

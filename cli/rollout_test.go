@@ -11,6 +11,7 @@ import (
 // Package cli/agent has the tests of canaries, which need a cluster.
 
 func TestRolloutFlags(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	for flags, want := range map[string]string{
 		"--manual":                          "--manual: needs --canary",

@@ -22,6 +22,7 @@ func (n *node) want(line string, exit int, text string) {
 }
 
 func TestMaintenanceOfAnUnusedCluster(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	n.must("config set gateway/routes/shop path=/shop,backends=" + refusingBackend)
 	n.must("config set gateway/clusters/shop maxConcurrent=5")

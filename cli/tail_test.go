@@ -11,6 +11,7 @@ import (
 )
 
 func TestTailShowsAllNodes(t *testing.T) {
+	t.Parallel()
 	nodes := agenttest.Start(t, 2)
 	address, backend := nodes[0].Addresses()["admin"], "http://"+porttest.Reserve(t)
 	nodes[0].Set("gateway/routes/shop", `{"path":"/shop","backends":["`+backend+`"],"cache":"on"}`, "all")

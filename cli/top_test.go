@@ -53,6 +53,7 @@ func TestTopShowsPendingChanges(t *testing.T) {
 }
 
 func TestTopLearnsOfAnUnconfirmedChange(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	n.must("config set gateway/routes/booking " + bookingRoute + " --confirm-within 1h")
 	testutil.Contains(t, n.must("top").stdout, "unconfirmed change: gateway/routes/booking\n")

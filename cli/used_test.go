@@ -9,6 +9,7 @@ import (
 
 // If a key can't be deleted, the message names the keys that refer to it.
 func TestDeleteNamesUsers(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	for _, line := range []string{
 		"gateway/policies/search limit=5,window=10s",

@@ -24,6 +24,7 @@ func inTurn(t *testing.T, responses ...string) (address string) {
 }
 
 func TestWatchFlagPrintsChanges(t *testing.T) {
+	t.Parallel()
 	const (
 		a = `{"name":"a","members":[{"node":"a"}],"clusters":[{"id":"a"}]}`
 		b = `{"name":"b","members":[{"node":"b"}],"clusters":[{"id":"b"}]}`

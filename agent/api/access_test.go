@@ -30,6 +30,7 @@ func (n *node) token(body string) string {
 }
 
 func TestRolesOfTokens(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	n.socket.do("PUT", "/v1/kv/app/x", "1")
 	read, write := n.token(`{"name":"viewer","role":"read"}`), n.token(`{"name":"ci","role":"write"}`)
@@ -238,6 +239,7 @@ func TestTokenForSomeKeysAtAnotherNode(t *testing.T) {
 
 // A streamed response ends when its token is revoked or expires.
 func TestStreamEndsWithItsToken(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	watch := func(token string) *http.Response {
 		t.Helper()
@@ -273,6 +275,7 @@ func TestStreamEndsWithItsToken(t *testing.T) {
 }
 
 func TestWrongTokens(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	token := n.token(`{"name":"ci","role":"admin","ttl":"1h"}`)
 	if r := n.tcp.do("GET", "/v1/status", "", token); r.status != 200 {
@@ -323,6 +326,7 @@ func TestTokensOnANodeThatIsCutOff(t *testing.T) {
 
 // A node that is still fetching its cluster's data may not have a valid token yet.
 func TestUnknownTokenOnANodeThatIsBehind(t *testing.T) {
+	t.Parallel()
 	var behind atomic.Bool
 	n := startNode(t, func(s *setup) {
 		s.Waiting = func() string { return map[bool]string{true: "it has just started"}[behind.Load()] }

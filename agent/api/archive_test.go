@@ -49,6 +49,7 @@ func writeOfController(i int) kv.Txn {
 }
 
 func TestOperatorsChangesOutlastMachines(t *testing.T) {
+	t.Parallel()
 	for name, machine := range map[string]func(int) kv.Txn{"acme": writeOfACME, "controller": writeOfController} {
 		t.Run(name, func(t *testing.T) {
 			n := startNode(t, archiving)

@@ -120,6 +120,7 @@ func TestAttacksOnTheTCPListener(t *testing.T) {
 }
 
 func TestValidRequestsPassTheTCPListener(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	for _, headers := range [][]string{
 		{atHome, asJSON},

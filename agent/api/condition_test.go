@@ -64,6 +64,7 @@ func TestPreconditions(t *testing.T) {
 
 // Creating a key returns 201. The response has an ETag only if the value was stored exactly as sent.
 func TestCreationAndETag(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	for _, c := range []struct {
 		key, body, header string

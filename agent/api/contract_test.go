@@ -273,6 +273,7 @@ func storeWithValue(key kv.Key, value string) *kv.Store {
 }
 
 func TestResponsesMatchDescription(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	text := n.tcp.do("GET", "/v1/openapi.json", "").body
 	d := want[description](t, reply{status: 200, body: text}, 200)

@@ -120,6 +120,7 @@ func TestHistory(t *testing.T) {
 }
 
 func TestRollbackOverManyRevisions(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	n.fill("gateway/routes/r%d", `{"path":"/%d","respond":{}}`, 20)
 	hash := n.gateway.Table().Hash()
@@ -157,6 +158,7 @@ func TestRollbackRestoresWhatOneRequestHasDeleted(t *testing.T) {
 
 // A rollback must not bring back a revoked token, an old password or an old secret by accident.
 func TestRollbackKeepsCredentials(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	revoked, writer := n.token(`{"name":"leaked","role":"read"}`), n.token(`{"name":"ci","role":"write"}`)
 	n.put("gateway/secrets/s", `{"value":"one"}`)

@@ -38,6 +38,7 @@ func runMaintenanceSteps(t *testing.T, n *node, steps []maintenanceStep) {
 func inDays(days int) string { return time.Now().UTC().AddDate(0, 0, days).Format(time.RFC3339) }
 
 func TestDeploysLeaveAPlannedMaintenanceAlone(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	referred(n)
 	at := "at=" + inDays(2)
@@ -69,6 +70,7 @@ func TestDeploysLeaveAPlannedMaintenanceAlone(t *testing.T) {
 }
 
 func TestPlannedMaintenanceThatHasBegunIsLikeAnyOther(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	referred(n)
 	n.put("gateway/maintenance/shop", `{"enabled":true,"until":"2020-01-01T00:00:00Z"}`)
@@ -84,6 +86,7 @@ func TestPlannedMaintenanceThatHasBegunIsLikeAnyOther(t *testing.T) {
 }
 
 func TestMaintenanceOfSeveralClustersChangesAllOrNone(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	for _, id := range []string{"api", "web"} {
 		n.put("gateway/routes/"+id, `{"path":"/`+id+`","backends":["http://127.0.0.1:5010"]}`)

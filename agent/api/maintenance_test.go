@@ -165,6 +165,7 @@ func TestLocalMaintenanceWithoutAQuorum(t *testing.T) {
 }
 
 func TestMaintenanceNamesTheRunningOnes(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	referred(n)
 	const page = `{"enabled":true,"body":"closed"}`

@@ -67,6 +67,7 @@ func TestOptionalBodies(t *testing.T) {
 
 // Invalid requests get an error for each mistake, and never reach the cluster.
 func TestInvalidClusterRequests(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		method, path, body string
 		status             int

@@ -19,6 +19,7 @@ func (n *node) otherUser() *client {
 }
 
 func TestOtherUsersNeedATokenForAllButProbesAndMetrics(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	document := want[struct {
 		Paths map[string]map[string]json.RawMessage
@@ -55,6 +56,7 @@ func TestOtherUserHasTheRoleOfTheToken(t *testing.T) {
 }
 
 func TestOtherUsersAnnouncements(t *testing.T) {
+	t.Parallel()
 	const (
 		granted  = "Authorization: Bearer granted"
 		onSocket = `{"routeId":"shop","path":"/shop","address":"unix:///none/shop.sock"}`

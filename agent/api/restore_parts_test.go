@@ -88,6 +88,8 @@ func interrupt(t *testing.T, param string, asTeam bool) (n *node, repeat func() 
 }
 
 func TestInterruptedRestorationOpensNothing(t *testing.T) {
+	testutil.Extended(t)
+	t.Parallel()
 	for _, c := range []struct {
 		param, command string
 		asTeam         bool

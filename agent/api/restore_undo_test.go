@@ -68,6 +68,7 @@ func TestUndoNamesSkippedKeys(t *testing.T) {
 }
 
 func TestUndoMustAcceptWhatItOpens(t *testing.T) {
+	t.Parallel()
 	route := func(path, more string) string {
 		return `{"path":"` + path + `","backends":["http://127.0.0.1:1"]` + more + `}`
 	}
@@ -99,6 +100,7 @@ func TestUndoMustAcceptWhatItOpens(t *testing.T) {
 }
 
 func TestUndoInSeveralRevisionsIsChecked(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	n.fill("app/%d", "1", 5100)
 	n.put("gateway/routes/r", `{"path":"/r","respond":{}}`)

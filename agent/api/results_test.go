@@ -33,6 +33,7 @@ func announceWith(n *node, id, fields string) {
 }
 
 func TestUndrainSaysWhyAnInstanceGetsNoRequests(t *testing.T) {
+	t.Parallel()
 	for _, row := range []struct{ fields, maintenance, why string }{
 		{},
 		{maintenance: "gateway/maintenance/other"},

@@ -50,6 +50,7 @@ func TestTokenForSomeKeysRefersOnlyToItsSecrets(t *testing.T) {
 }
 
 func TestTokenForSomeKeysCannotDivertSecretsInHeaders(t *testing.T) {
+	t.Parallel()
 	_, n, _ := twoNodes(t)
 	token := n.token(`{"name":"ci","role":"write","prefixes":["gateway/routes/","gateway/clusters/","gateway/secrets/own"]}`)
 	const cluster, other = `{"destinations":{"a":"http://127.0.0.1:1"}}`, `{"destinations":{"a":"http://127.0.0.1:2"}}`
@@ -79,6 +80,7 @@ func TestTokenForSomeKeysCannotDivertSecretsInHeaders(t *testing.T) {
 }
 
 func TestTokenForSomeKeysCannotDiscover(t *testing.T) {
+	t.Parallel()
 	_, n, _ := twoNodes(t)
 	token := n.token(`{"name":"ci","role":"write","prefixes":["gateway/clusters/"]}`)
 	const value = `{"discover":{"consul":{"service":"shop"}}}`

@@ -136,6 +136,7 @@ func TestTransactionWithTwoSpellings(t *testing.T) {
 
 // A patch may use any spelling of a field name that a value may use.
 func TestPatchAcceptsAnySpelling(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	put := func() {
 		n.tcp.do("PUT", "/v1/kv/gateway/routes/r", `{"path":"/r","timeout":"1s","backends":["http://h:1"],"labels":{"a_b":"1"}}`)

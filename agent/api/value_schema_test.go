@@ -11,6 +11,7 @@ import (
 
 // The value of a free key can be anything, so each value is also compared with its own type.
 func TestValuesMatchDescription(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	parse := func(text string) any {
 		value, err := jsonschema.UnmarshalJSON(strings.NewReader(text))

@@ -77,6 +77,7 @@ func txnPutting(id, value string) string {
 }
 
 func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
+	t.Parallel()
 	const deleteAdmin = `{"delete":{"key":"gateway/routes/admin"}}`
 	const openAdmin = "path=/admin/{**r}" + sameBackend
 	onOneHost := []string{"DELETE routes/site", "PATCH routes/admin hosts=a.test"}
@@ -250,6 +251,7 @@ func (l *racingLog) Propose(ctx context.Context, t kv.Txn) (kv.Result, error) {
 }
 
 func TestWriteIsCheckedAgainIfAnotherOvertakesIt(t *testing.T) {
+	t.Parallel()
 	protectedSite := []byte(`{"backends":["http://127.0.0.1:9001"],"ipAllowList":["10.0.0.0/8"],"path":"/{**r}"}`)
 	for name, c := range map[string]struct {
 		before         []string
@@ -295,6 +297,8 @@ func putRoutes(prefix string, n int, format string, further ...string) string {
 }
 
 func TestManySitesHideNoOpening(t *testing.T) {
+	testutil.Extended(t)
+	t.Parallel()
 	n := startNode(t)
 	n.mustChange(putRoutes("admin", 300, `"hosts":["*.s%d.test"],"path":"/admin/{**r}","caseInsensitive":true,"ipAllowList":["fd00::%[1]d"]`))
 	const site = `"hosts":["*.s%d.test"],"path":"/{**r}"`
@@ -307,6 +311,7 @@ func TestManySitesHideNoOpening(t *testing.T) {
 }
 
 func TestUnfinishedReviewRefusesTheWrite(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	// Each pair of these routes needs a sample for each of the methods, although the open one gets no request.
 	var methods []string

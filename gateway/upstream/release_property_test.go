@@ -10,6 +10,7 @@ import (
 
 	"grapevine/internal/testing/exempt"
 	"grapevine/internal/testing/testseed"
+	"grapevine/internal/testing/testutil"
 )
 
 var (
@@ -95,6 +96,8 @@ func TestReleaseFollowsTheService(t *testing.T) {
 	seeds := uint64(25)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		seeds = 1000
+	} else if testutil.Short() {
+		seeds = 6
 	}
 	first := testseed.First(t)
 	for seed := first; seed < first+seeds; seed++ {

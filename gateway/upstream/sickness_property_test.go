@@ -17,6 +17,7 @@ import (
 	"grapevine/gateway/upstream/breaker"
 	"grapevine/internal/testing/exempt"
 	"grapevine/internal/testing/testseed"
+	"grapevine/internal/testing/testutil"
 )
 
 var (
@@ -35,6 +36,8 @@ func TestSickInstancesCostFewRequests(t *testing.T) {
 	seeds := uint64(40)
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		seeds = 600
+	} else if testutil.Short() {
+		seeds = 8
 	}
 	for seed := range testseed.Each(t, seeds) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

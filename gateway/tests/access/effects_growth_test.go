@@ -29,6 +29,7 @@ func isUnfinished(r analysis.Report) bool {
 }
 
 func TestReviewOfCustomersGrowsLinearly(t *testing.T) {
+	testutil.Extended(t)
 	const guard = "staff ADMIN, KEY, TO"
 	for name, route := range map[string]string{
 		"one value":         "ALL, TO, headers: [{name: X-Customer, value: a#}]",

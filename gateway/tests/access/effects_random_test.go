@@ -28,6 +28,7 @@ import (
 	"grapevine/internal/base/finding"
 	"grapevine/internal/testing/exempt"
 	"grapevine/internal/testing/testseed"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -46,6 +47,7 @@ var (
 // Whatever a change does to real requests, it has a warning if one is opened, leaves its quota or loses its certificate. With a
 // requirement or allowAnonymous, a strict finding is enough.
 func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
+	testutil.Extended(t)
 	warningsExemptions.Report(t)
 	w := newChangingGateway(t)
 	testseed.Check(t, func(rt *rapid.T) {

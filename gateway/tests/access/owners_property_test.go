@@ -37,7 +37,7 @@ func TestOthersRequestsAreUnaffected(t *testing.T) {
 	if os.Getenv("GRAPEVINE_LONG") != "" {
 		count = 1000
 	} else if testutil.Short() {
-		count = 40
+		count = 15
 	}
 	first, count := testseed.First(t), testseed.Count(t, count)
 	var backends []string

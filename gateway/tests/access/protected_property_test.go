@@ -9,6 +9,7 @@ import (
 
 	"grapevine/gateway/gatewaytest"
 	"grapevine/internal/testing/testseed"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -134,7 +135,11 @@ func TestStrangersReachNoProtectedPath(t *testing.T) {
 	}
 	stored, unguarded := gatewaytest.Start(t, ""), gatewaytest.Start(t, "") // each seed changes the routes of the previous one
 	protected := 0
-	for seed := range testseed.Each(t, 100) {
+	seeds := uint64(100)
+	if testutil.Short() {
+		seeds = 20
+	}
+	for seed := range testseed.Each(t, seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			routes := randomRoutes(random, backends)
