@@ -95,7 +95,8 @@ programs:
 
 ##@ Further tests
 
-# except lists the packages $(2) without $(1).
+# except lists the packages $(2) without $(1), and among those that are in both.
+among = $$($(GO) list $(2) | grep -xF "$$($(GO) list $(1))")
 except = $$($(GO) list $(2) | grep -vxF "$$($(GO) list $(1))")
 files_with = $(shell grep -rlE '$(1)' --include='*_test.go' .)
 packages_of = $(sort $(patsubst %/,%,$(dir $(1))))
@@ -107,17 +108,22 @@ servers: ## install the servers that tests need
 test-short: programs ## make test, with other installed programs
 	GOGC=400 $(RUN_TESTS) -short $(ALL)
 
-test-slow: programs ## all tests, including the manual and the previous release
+# The first line of this file is the flag -run, and the others are packages.
+SLOW = .tools/slow-tests
+
+test-slow: programs ## what make test skips or shortens, such as the manual and the previous release
+	$(GO) -C tools build -o ../.tools/ ./slowtests
+	.tools/slowtests >$(SLOW)
 	@GRAPEVINE_RELEASES=1 $(MAKE) -j3 -k slow-first-half slow-second-half slow-others
 
 slow-first-half:
-	$(RUN_TESTS) -run '^Test[A-O]' ./agent/agenttest
+	$(RUN_TESTS) $$(head -1 $(SLOW)) -skip '^Test[P-Z]' ./agent/agenttest
 
 slow-second-half:
-	$(RUN_TESTS) -skip '^Test[A-O]' ./agent/agenttest
+	$(RUN_TESTS) $$(head -1 $(SLOW)) -skip '^Test[A-O]' ./agent/agenttest
 
 slow-others:
-	$(RUN_TESTS) $(call except,./agent/agenttest,$(ALL))
+	$(RUN_TESTS) $$(grep -vxF ./agent/agenttest $(SLOW))
 
 test-data: programs ## open the data of every release
 	GRAPEVINE_RELEASES=all $(RUN_TESTS) -run '^TestDataOfEveryRelease$$' ./cli/agent
@@ -135,9 +141,11 @@ RACE = -race $(foreach package,$(ARITHMETIC),-gcflags '$(package)=-dwarf=false -
 # Go 1.26's race detector can crash if two threads fire one synctest bubble's timers.
 FAKE_TIME = ./agent/agenttest ./kv/consensus ./kv/gossip ./agent/acme ./agent/cluster ./gateway/httpcache ./gateway/upstream ./gateway/limit/usage ./gateway/upstream/queue
 
-race: programs ## test-short with the race detector; RACE_SKIP= omits packages; needs gcc
-	CGO_ENABLED=1 $(TEST) -short $(RACE) $(RUN_ONCE) -timeout 20m $(call except,$(FAKE_TIME) $(RACE_SKIP),$(ALL))
-	CGO_ENABLED=1 $(TEST) -short $(RACE) $(RUN_ONCE) -timeout 20m -cpu 1 $(FAKE_TIME)
+RACE_ONLY ?= $(ALL)
+
+race: programs ## test-short with the race detector; RACE_ONLY= and RACE_SKIP= select packages; needs gcc
+	CGO_ENABLED=1 $(TEST) -short $(RACE) $(RUN_ONCE) -timeout 20m $(call except,$(FAKE_TIME) $(RACE_SKIP),$(RACE_ONLY))
+	CGO_ENABLED=1 $(TEST) -short $(RACE) $(RUN_ONCE) -timeout 20m -cpu 1 $(call among,$(RACE_ONLY),$(FAKE_TIME))
 
 LONG_FILES = $(call files_with,GRAPEVINE_LONG|(if|case|&&) !?long\b)
 HAS_LONG = $(call packages_of,$(LONG_FILES))
@@ -183,14 +191,15 @@ advised-defaults:
 REQUEST_PATH = ./gateway/tests/backends ./gateway/tests/protocols ./gateway ./gateway/http1 ./gateway/http2 ./gateway/stdhttp ./gateway/certs \
 	$(addprefix ./gateway/protocol/,batch epoll eventloop tlsconn) ./internal/base/socket
 
-portable: tools ## test without Linux's features, and vet for macOS
+vet-macos: tools ## vet the code for macOS
 	GOOS=darwin GOARCH=arm64 .tools/vet ./...
+
+portable: vet-macos ## the same, and test without Linux's features
 	$(RUN_TESTS) -tags portable -short $(RUN_ONCE) $(REQUEST_PATH)
 	$(RUN_TESTS) -tags portable -short -run '^(TestChangeIsServedEverywhere|TestLeaderStops)$$' ./agent/agenttest
 
 precompile:
-	CGO_ENABLED=1 $(GO) list -p 1 -export -test $(RACE) $(call except,$(RACE_SKIP),./...)
-	$(GO) list -p 1 -export -test -tags portable $(REQUEST_PATH) ./agent/agenttest
+	CGO_ENABLED=1 $(GO) list -p 1 -export -test $(RACE) $(call except,$(RACE_SKIP),$(RACE_ONLY))
 
 GENERATED = $(call files_with,testseed\.)
 
