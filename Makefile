@@ -57,7 +57,7 @@ TEST = $(GO) test -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) * 3 / 2))
 RUN_TESTS = env $(addprefix -u ,$(filter AGENT_% ANNOUNCE_%,$(.VARIABLES))) $(TEST) -timeout 60m -cpu 1
 UNCACHED = $(GO) test -vet=off -count=1 -timeout 20m
 # The slowest packages start first.
-ALL = ./agent/agenttest ./cli/agent ./gateway/tests/backends ./kv/gossip ./examples ./gateway/http1 ./kv/consensus ./...
+ALL = ./agent/agenttest ./cli/agent ./gateway/tests/access ./gateway/tests/backends ./kv/gossip ./examples ./gateway/http1 ./kv/consensus ./...
 
 test: programs ## test all packages, without other programs
 	GRAPEVINE_SLOW= GOGC=400 $(RUN_TESTS) -short $(ALL)
