@@ -114,7 +114,8 @@ func (r *Route) appendDeliveries(all Deliveries, wanted Reason) Deliveries {
 		unserved = Unserved
 	}
 	add := func(reason Reason, id string, ref *ClusterRef, share *spec.Share) {
-		if reason |= unserved; reason&wanted == reason {
+		reason |= unserved
+		if reason&wanted == reason {
 			all = append(all, Delivery{Route: r, Reason: reason, ID: id, Share: share, ref: ref})
 		}
 	}
