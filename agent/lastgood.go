@@ -58,17 +58,32 @@ func (a *Agent) readStart() (*spec.File, settings, error) {
 // readOwnFiles is readStart without the fallback.
 func (a *Agent) readOwnFiles() (*spec.File, settings, error) {
 	file, s, err := a.config.readFiles()
-	if err == nil && a.keepsLastGood() && file.SaysNothing() && a.hasLastGood() {
-		err = errSilent
+	if err != nil {
+		return nil, settings{}, err
 	}
-	return file, s, err
+	if err := a.checkEmptied(file); err != nil {
+		return nil, settings{}, exit(exitInvalid, err)
+	}
+	return file, s, nil
 }
 
-// errSilent rejects empty files if a last good configuration exists: most likely they were truncated by accident.
-var errSilent = exit(exitInvalid, errors.New("the configuration files are empty, but were not before: if this is intended, write routes: {}"))
+// checkEmptied compares the files with the last good configuration, as a reload compares them with the one in use.
+func (a *Agent) checkEmptied(file *spec.File) error {
+	if !a.keepsLastGood() || !file.MayBeEmptied() || !a.hasLastGood() {
+		return nil
+	}
+	before, _, err := readLastGood(a.lastGoodPath())
+	if err != nil {
+		return fmt.Errorf("--keep-last-good: a configuration file is empty or missing, and the saved copy can't tell whether it was before: "+
+			"if that is intended, write routes: {}, or delete %s: %w", a.lastGoodPath(), err)
+	}
+	return file.Emptied(before)
+}
+
+func (a *Agent) lastGoodPath() string { return filepath.Join(a.config.dataDir(), lastGoodFile) }
 
 func (a *Agent) hasLastGood() bool {
-	_, err := os.Stat(filepath.Join(a.config.dataDir(), lastGoodFile))
+	_, err := os.Stat(a.lastGoodPath())
 	return err == nil
 }
 
@@ -79,8 +94,7 @@ func (a *Agent) fallBack(refused error) (*spec.File, settings, error) {
 	if !a.keepsLastGood() || a.lastGood.Load() != nil || !errors.As(refused, &code) || code.ExitCode() != exitInvalid {
 		return nil, settings{}, refused
 	}
-	path := filepath.Join(a.config.dataDir(), lastGoodFile)
-	file, saved, err := readLastGood(path)
+	file, saved, err := readLastGood(a.lastGoodPath())
 	if err != nil {
 		return nil, settings{}, exit(exitInvalid, errors.Join(refused, fmt.Errorf("--keep-last-good: there is no saved configuration to fall back to: %w", err)))
 	}

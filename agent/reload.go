@@ -69,9 +69,6 @@ func (a *Agent) reloadFiles() (opened spec.Faults, err error) {
 	if err := file.Emptied(a.file); err != nil {
 		return nil, err
 	}
-	if a.lastGood.Load() != nil && file.SaysNothing() {
-		return nil, errSilent
-	}
 	if err := a.settings.fixed(now, file); err != nil {
 		return nil, err
 	}

@@ -37,6 +37,7 @@ func (f *File) Encode() []byte {
 	if len(f.variables) > 0 { // so that their values can still be hidden
 		sections["x-variables"] = f.variables
 	}
+	sections["x-empty"] = f.empty // for Emptied
 	return Encode(sections)
 }
 
@@ -49,11 +50,15 @@ func ParseFilled(input Input) (*File, error) {
 	}
 	var recorded struct {
 		Variables map[string]string `json:"x-variables"`
+		Empty     map[string]bool   `json:"x-empty"`
 	}
 	if err := json.Unmarshal(input.Data, &recorded); err != nil {
 		return nil, err
 	}
 	file.variables = recorded.Variables
+	if recorded.Empty != nil { // earlier releases did not record it
+		file.empty = recorded.Empty
+	}
 	return file, nil
 }
 

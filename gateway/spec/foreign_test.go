@@ -106,6 +106,8 @@ func TestFilesWithoutSettings(t *testing.T) {
 		{parse(t, yaml("a.yaml", "routes: {}\n"), empty), ""},
 		{parse(t, empty), ""},
 		{parse(t, cut, empty), "a.yaml:1:1: is empty, and was not before: if that is intended, write routes: {}"},
+		{parse(t, full, yaml("new.yaml", "")), ""},
+		{parse(t, yaml("new.yaml", "")), "new.yaml:1:1: is empty, and was not before: if that is intended, write routes: {}"},
 		{parse(t), "none of the 2 configuration files is left: if that is intended, keep one that contains routes: {}"},
 	} {
 		got := ""
