@@ -86,7 +86,7 @@ func plantInStore(t *testing.T, n *node) []string {
 		{"gateway/secrets/client", `{"value":"hush-old"}`},
 		{"gateway/secrets/client", `{"value":"hush-stored"}`},
 		{"gateway/certs/shop", fmt.Sprintf(`{"cert":%q,"key":%q}`, pair.CertPEM(), pair.KeyPEM())},
-		{"gateway/consumers/partner", fmt.Sprintf(`{"keys":[%q],"password":%q}`, keyHash, passwordHash)},
+		{"gateway/consumers/partner", fmt.Sprintf(`{"routes":["*"],"keys":[%q],"password":%q}`, keyHash, passwordHash)},
 		{"gateway/clusters/checked", `{"destinations":{"a":{"address":"<url>"}},"health":{"active":{"path":"/up?key=hush-probe"}}}`},
 		{"gateway/routes/shop", `{"path":"/shop/{**rest}","backends":["<url>"],"timeout":"7s","description":"hush-text","labels":{"a":"hush-label"},"x-note":"hush-note",
 			"transforms":{"request":{"set":{"Authorization":"Bearer hush-header"}},"query":{"set":{"key":"hush-query"}}}}`},

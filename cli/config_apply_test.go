@@ -112,7 +112,7 @@ func TestDiffConcealsVariables(t *testing.T) {
 	if r.exit != 1 || strings.Contains(r.stdout, "-key") || !strings.Contains(r.stdout, "-      X-Key: \"(another value)\"\n+      X-Key: \"${APPLY_KEY}\"\n") {
 		t.Errorf("diff: %s", r.stdout)
 	}
-	n.must("config set gateway/consumers/bob password=$2a$10$" + strings.Repeat("a", 53))
+	n.must("config set gateway/consumers/bob routes=*,password=$2a$10$" + strings.Repeat("a", 53))
 	if r := n.callWith("consumers: {}", "config diff --prune -f -"); r.exit != 1 || !strings.Contains(r.stdout, "-password: \"(hash ") {
 		t.Errorf("diff of a password: %+v", r)
 	}

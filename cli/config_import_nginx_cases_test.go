@@ -295,3 +295,14 @@ func TestImportOfNginxLimitsItsWork(t *testing.T) {
 		testutil.ErrorContains(t, err, want)
 	}
 }
+
+func TestImportedConsumersListTheirRoutes(t *testing.T) {
+	t.Parallel()
+	var users strings.Builder
+	for i := range 1001 { // too many for credentials.users
+		fmt.Fprintf(&users, "u%d:$apr1$abcdefgh$5VEbMkemELfbhC5ck.U.z1\n", i)
+	}
+	site := "server { location /p/ { auth_basic site; auth_basic_user_file DIR/users;" + passToA + "} }"
+	result, _ := importedSite(t, site, map[string]string{"users": users.String()})
+	testutil.Contains(t, string(result.Values["gateway/consumers/u7"]), `"routes":["default-p"]`)
+}

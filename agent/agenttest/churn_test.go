@@ -62,7 +62,7 @@ func (c *turnover) keys(id string) map[string]string {
 		certificate:                     string(spec.Encode(&spec.Certificate{Cert: string(pair.CertPEM()), Key: spec.Sealed(sealed)})),
 		"gateway/policies/" + id:        `{"limit":2,"window":"1m"}`,
 		"gateway/policies/" + id + "-s": `{"limit":100,"window":"1m","by":"tenant","scope":"cluster"}`,
-		"gateway/consumers/" + id:       fmt.Sprintf(`{"keys":["%x"]}`, sha256.Sum256([]byte(id))),
+		"gateway/consumers/" + id:       fmt.Sprintf(`{"routes":["*"],"keys":["%x"]}`, sha256.Sum256([]byte(id))),
 		"gateway/tenants/" + id:         fmt.Sprintf(`{"hosts":["%s.test"],"limits":{"rate":"%[1]s-s","maxConcurrent":5}}`, id),
 		"gateway/clusters/" + id:        fmt.Sprintf(`{"destinations":{"a":%q},"resilience":{"circuitBreaker":{}}}`, c.backend),
 		"gateway/routes/" + id:          fmt.Sprintf(`{"path":"/%s","cluster":%[1]q,"credentials":{"apiKey":{}},"limits":{"rate":%[1]q}}`, id),

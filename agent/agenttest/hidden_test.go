@@ -73,7 +73,7 @@ func plantedKeys(t *testing.T) [][2]string {
 		{"gateway/routes/nemesis-near", `{"hosts":["own.test"],"path":"/missin","credentials":{"basic":true,"users":"nemesis:` + hashOfPassword + `"},"respond":{}}`},
 		{"gateway/routes/own-web", `{"hosts":["own.test"],"path":"/own","cluster":"own-web"}`},
 		{"gateway/requirements/nemesis", `{"clusters":["nemesis"],"authenticatedBy":["consumer:nemesis"],"mode":"observe"}`},
-		{"gateway/consumers/nemesis", `{"password":"` + hashOfPassword + `","keys":["` + plantedHash + `"]}`},
+		{"gateway/consumers/nemesis", `{"routes":["*"],"password":"` + hashOfPassword + `","keys":["` + plantedHash + `"]}`},
 		{"gateway/tenants/nemesis", `{"hosts":["nemesis.tenant.test"]}`},
 		{"gateway/maintenance/nemesis-stopped", `{"enabled":true,"reason":"nemesis"}`},
 		{"gateway/config/announce", `{"default":"allow","grants":[{"token":"` + plantedHash + `","routes":["nemesis-*"]}],"description":"nemesis"}`},

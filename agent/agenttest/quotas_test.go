@@ -34,7 +34,7 @@ func openMarket(t *testing.T, s *agenttest.Simulation, quota int, consumers ...s
 	first.MustSet("gateway/policies/plan", fmt.Sprintf(`{"by":"caller","quota":{"limit":%d}}`, quota))
 	first.MustSet("gateway/routes/api", `{"path":"/api","respond":{},"credentials":{"apiKey":{}}}`)
 	for _, name := range consumers {
-		first.MustSet("gateway/consumers/"+name, fmt.Sprintf(`{"keys":["%x"],"limits":{"rate":"plan"}}`, sha256.Sum256([]byte(name))))
+		first.MustSet("gateway/consumers/"+name, fmt.Sprintf(`{"routes":["*"],"keys":["%x"],"limits":{"rate":"plan"}}`, sha256.Sum256([]byte(name))))
 	}
 	s.AwaitEqual(time.Minute)
 	time.Sleep(2 * time.Second)

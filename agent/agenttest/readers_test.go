@@ -101,7 +101,7 @@ func TestRollbackBringsBackNoUsersOfARoute(t *testing.T) {
 	t.Parallel()
 	n := agenttest.Start(t, 1)[0]
 	n.Set("gateway/routes/r", routeWithUsers("old", "ann", "eve"), "all")
-	n.Set("gateway/consumers/bob", `{"password":"`+hashOfPassword+`"}`, "all")
+	n.Set("gateway/consumers/bob", `{"routes":["*"],"password":"`+hashOfPassword+`"}`, "all")
 	var before struct{ Rev string }
 	n.MustCall(http.MethodGet, "/v1/status", nil, &before)
 	rollBack := func(query, want string, skipped int) {

@@ -171,7 +171,7 @@ func TestWhoSeesHashes(t *testing.T) {
 	first, second, _ := twoNodes(t)
 	key, password := strings.Repeat("ab", 32), "$2a$10$"+strings.Repeat("x", 53)
 	for _, n := range []*node{first, second} {
-		if r := n.socket.do("PUT", "/v1/kv/gateway/consumers/ann", `{"keys":["`+key+`"],"password":"`+password+`"}`); r.status != 201 {
+		if r := n.socket.do("PUT", "/v1/kv/gateway/consumers/ann", `{"routes":["*"],"keys":["`+key+`"],"password":"`+password+`"}`); r.status != 201 {
 			t.Fatalf("put: %+v", r)
 		}
 		if r := n.socket.do("PUT", "/v1/kv/gateway/config/announce", `{"grants":[{"token":"`+key+`"}]}`); r.status != 201 {

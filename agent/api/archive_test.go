@@ -103,7 +103,7 @@ func TestArchiveShowsNoMoreThanTheHistory(t *testing.T) {
 	team := n.token(`{"name":"team","role":"write","prefixes":["gateway/routes/own"]}`)
 	reader := n.token(`{"name":"reader","role":"read"}`)
 	n.put("gateway/secrets/s", `{"value":"hunter2"}`)
-	n.put("gateway/consumers/c", `{"keys":["`+strings.Repeat("a", 64)+`"]}`)
+	n.put("gateway/consumers/c", `{"routes":["*"],"keys":["`+strings.Repeat("a", 64)+`"]}`)
 	n.put("gateway/routes/own", `{"path":"/own","respond":{}}`)
 	n.put("gateway/routes/foreign", `{"path":"/foreign","respond":{}}`)
 	n.merge(3, writeOfACME)

@@ -120,7 +120,7 @@ func clusterContracts() map[string]contract {
 	all["purgeCache 200"], all["purgeCache 400"] = request("POST", "/v1/cache/purge", `{"tag":"news"}`), request("POST", "/v1/cache/purge", `{"route":"none"}`)
 	all["purgeCache 202"] = request("POST", "/v1/cache/purge?wait=all", `{"prefix":"/"}`).with(func(s *setup) { s.WaitBound = 1 })
 	ann := func(n *node) {
-		n.socket.do("PUT", "/v1/kv/gateway/consumers/ann", `{"keys":["`+strings.Repeat("ab", 32)+`"]}`)
+		n.socket.do("PUT", "/v1/kv/gateway/consumers/ann", `{"routes":["*"],"keys":["`+strings.Repeat("ab", 32)+`"]}`)
 	}
 	inStore := func(s *setup) { s.Store = storeWith("gateway/consumers/ann") }
 	resetOn := func(nodes int) func(*setup) {

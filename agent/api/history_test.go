@@ -162,7 +162,7 @@ func TestRollbackKeepsCredentials(t *testing.T) {
 	n := startNode(t)
 	revoked, writer := n.token(`{"name":"leaked","role":"read"}`), n.token(`{"name":"ci","role":"write"}`)
 	n.put("gateway/secrets/s", `{"value":"one"}`)
-	n.put("gateway/consumers/c", `{"keys":["`+strings.Repeat("a", 64)+`"]}`)
+	n.put("gateway/consumers/c", `{"routes":["*"],"keys":["`+strings.Repeat("a", 64)+`"]}`)
 	n.socket.do("DELETE", "/v1/access/leaked", "")
 	n.socket.do("DELETE", "/v1/kv/gateway/consumers/c", "")
 	n.put("gateway/secrets/s", `{"value":"two"}`)

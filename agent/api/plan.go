@@ -42,7 +42,7 @@ func (a *API) plan(c *operation.Call) error {
 	if err := b.err(); err != nil {
 		return err
 	}
-	if _, err := a.propose(c, proposal{txn: dryRun, dryRun: true}); err != nil {
+	if _, err := a.propose(c, proposal{txn: dryRun, dryRun: true, authored: true}); err != nil {
 		return err
 	}
 	return c.Result(a.Gateway.Replay(c.R.Context(), dryRun.Then))

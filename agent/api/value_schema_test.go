@@ -28,7 +28,7 @@ func TestValuesMatchDescription(t *testing.T) {
 	for _, c := range []struct{ name, key, value, wrong string }{
 		{"Route", "routes/a", `{"path":"/a","backends":["http://127.0.0.1:1"],"timeoutMs":500}`, `{"path":"/a","enabled":"on"}`},
 		{"Cluster", "clusters/b", `{"destinations":{"a":"http://127.0.0.1:1"}}`, `{"loadBalancing":"${WAY}"}`},
-		{"Consumer", "consumers/a", `{"keys":["` + strings.Repeat("a", 64) + `"]}`, `{"keys":1}`},
+		{"Consumer", "consumers/a", `{"routes":["*"],"keys":["` + strings.Repeat("a", 64) + `"]}`, `{"keys":1}`},
 		{"Policy", "policies/a", `{"limit":5}`, `{"limit":"5"}`},
 		{"Compression", "config/compression", `{"enabled":"on"}`, `{"path":"/"}`},
 	} {

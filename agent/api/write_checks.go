@@ -17,6 +17,8 @@ import (
 type proposal struct {
 	txn    kv.Txn
 	dryRun bool
+	// authored is set if the client has written the values. A restoration or the end of a rollout only repeats earlier ones.
+	authored bool
 	// access is nil for a write that may open protected requests, such as a rollback.
 	access *accessCheck
 	// record has the comparisons and operations with which a restoration keeps its record. They are the node's own, so they are added
@@ -41,8 +43,14 @@ func (a *API) propose(c *operation.Call, p proposal) (result kv.Result, err erro
 		// Keys that nobody may write in this form: the keys of the Kubernetes controller, and unencrypted secrets.
 		func() error { return controller.CheckGenerated(c, p.txn) },
 		func() error { return checkSealed(p.txn) },
-		// This asks the leader, so it follows the checks that this node can make alone. It also removes operations, which the
-		// later steps must not see.
+		// From here on, steps may ask the leader, so they follow the checks that this node can make alone.
+		func() error {
+			if !p.authored {
+				return nil
+			}
+			return a.checkNewConsumers(c, p.txn)
+		},
+		// This also removes operations, which the later steps must not see.
 		func() error { return a.guardRequirements(c, &p.txn, p.dryRun) },
 		func() error {
 			p.txn.Compare, p.txn.Then = slices.Concat(p.txn.Compare, p.record.Compare), slices.Concat(p.txn.Then, p.record.Then)

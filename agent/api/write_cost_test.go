@@ -28,7 +28,7 @@ func BenchmarkWrite(b *testing.B) {
 				{"routes/keyed", `{"hosts":["h1.test"],"path":"/keyed/%d","backends":["http://127.0.0.1:2"],"credentials":{"apiKey":{}}}`},
 				{"clusters/shop", `{"destinations":{"a":"http://127.0.0.1:3%03d"}}`},
 				{"clusters/shop", `{"destinations":{"a":"http://127.0.0.1:1%03d"}}`}, // other routes have these addresses
-				{"consumers/ann", `{"description":"%d"}`},
+				{"consumers/ann", `{"routes":["*"],"description":"%d"}`},
 				{"policies/p", `{"limit":%d}`},
 				{"config/timeouts", `{"timeout":"%dms"}`},
 			})

@@ -20,7 +20,7 @@ type keyWrite struct{ key, value string }
 var keyWrites = []keyWrite{
 	{"routes/one", `{"path":"/one","respond":{"body":"NUMBER"}}`},
 	{"clusters/one", `{"destinations":{"a":"http://127.0.0.1:NUMBER"}}`},
-	{"consumers/one", `{"keys":["HASH"]}`},
+	{"consumers/one", `{"routes":["*"],"keys":["HASH"]}`},
 	{"tenants/one", `{"hosts":["hNUMBER.example.com"]}`},
 	{"policies/one", `{"limit":NUMBER}`},
 	{"secrets/one", `{"value":"NUMBER"}`},

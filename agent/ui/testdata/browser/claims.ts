@@ -140,7 +140,7 @@ test('29 of 100 requests are 29%', async () => {
   await node.set({
     'policies/free': { by: 'caller', quota: { limit: 100 } },
     'routes/paid': { path: '/paid', respond: {}, credentials: { apiKey: {} } },
-    'consumers/acme': { keys: [createHash('sha256').update('a').digest('hex')], limits: { rate: 'free' } },
+    'consumers/acme': { keys: [createHash('sha256').update('a').digest('hex')], routes: ['paid'], limits: { rate: 'free' } },
   })
   for (let i = 0; i < 29; i++) {
     const response = await fetch(`http://${node.listeners.http}/paid`, { headers: { 'X-API-Key': 'a' } })

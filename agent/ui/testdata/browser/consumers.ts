@@ -12,7 +12,11 @@ async function statusFor(key: string): Promise<number> {
 }
 
 test('a consumer is found, reset and revoked', async () => {
-  const consumer = (key: string): object => ({ keys: [createHash('sha256').update(key).digest('hex')], limits: { rate: 'free' } })
+  const consumer = (key: string): object => ({
+    keys: [createHash('sha256').update(key).digest('hex')],
+    routes: ['paid'],
+    limits: { rate: 'free' },
+  })
   await first.set({
     'policies/free': { by: 'caller', quota: { limit: 2 } },
     'routes/paid': { path: '/paid', respond: {}, credentials: { apiKey: {} } },

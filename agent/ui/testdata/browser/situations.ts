@@ -53,7 +53,7 @@ function routeTest(name: string, route: object, keys: Record<string, object>, pr
 
 await voter.set({
   'routes/shop': { path: '/shop/{page}', backends: [working], timeout: '10m' },
-  'consumers/ann': { keys: [createHash('sha256').update('right').digest('hex')] },
+  'consumers/ann': { keys: [createHash('sha256').update('right').digest('hex')], routes: ['*'] },
 })
 const pageOf = (n: number): string => ['endless', 'missing', 'missing'][n % 20] ?? 'cart'
 const stopShop = sendRequests(

@@ -104,7 +104,7 @@ func configure(b *backend, ip string, nodes []*node) {
 	n.set("secrets/login", logintest.ClientSecret)
 	n.set("config/auth", `{"providers":{"main":{"authority":"`+issuer+`","requireHttpsMetadata":false,"login":{"clientId":"gateway","clientSecret":"secret:login"}}}}`)
 	n.set("policies/plan", "by=caller,quota.limit=1000000")
-	n.set("consumers/acme", fmt.Sprintf("keys=%x,limits.rate=plan", sha256.Sum256([]byte(apiKey))))
+	n.set("consumers/acme", fmt.Sprintf("routes=*,keys=%x,limits.rate=plan", sha256.Sum256([]byte(apiKey))))
 	n.set("clusters/queued", "destinations.a="+b.url+",maxConnections=3,queue.scope=cluster")
 	n.set("routes/queued", "path=/queued/{**rest},cluster=queued")
 	b.route(n, "direct")
