@@ -11,6 +11,8 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/gateway/steps/cors"
+	"grapevine/internal/base/escape"
+	"grapevine/internal/base/finding"
 )
 
 // clientAddresses returns the step that refuses clients by their address. It uses the lists for all routes and the
@@ -67,6 +69,21 @@ func (c *compiler) credentialsStep(r *route, s *spec.Route) exchange.Step {
 		return *r.credentials
 	}
 	return c.gateway.credentials.Step(r.id, s.Credentials)
+}
+
+// ConsumerAlarms returns alarms for the consumers that may use any route, or act for any tenant, without saying so. Tenants count only
+// if tokens are bound to theirs.
+func (g *Gateway) ConsumerAlarms() (alarms finding.Alarms) {
+	if names := g.credentials.WithoutRoutes(); len(names) > 0 {
+		alarms.Add(finding.ConsumerWithoutRoutes, "consumers without routes can use every route, also later ones: %s", escape.CutList(names, 5))
+	}
+	if t := g.Table(); t == nil || !t.plan.Settings.Tenancy.BindsCallers() {
+		return alarms
+	}
+	if names := g.credentials.WithoutTenant(); len(names) > 0 {
+		alarms.Add(finding.ConsumerWithoutTenant, "consumers without a tenant can act for any tenant: %s", escape.CutList(names, 5))
+	}
+	return alarms
 }
 
 // FileConsumer returns the consumer that the configuration files define, or nil. A key in the store replaces it.

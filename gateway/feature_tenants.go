@@ -15,8 +15,6 @@ import (
 	"grapevine/gateway/steps/action"
 	"grapevine/gateway/steps/tenancy"
 	"grapevine/gateway/telemetry/metric"
-	"grapevine/internal/base/escape"
-	"grapevine/internal/base/finding"
 )
 
 // This file connects tenants (package tenancy) to routes. A tenant is a customer to which a request belongs, and gateway/config/tenancy
@@ -72,17 +70,6 @@ func (c *compiler) tenantStep(r *spec.Route) exchange.Step {
 		return tenancy.Refuse()
 	}
 	return c.tenancy.Step(r)
-}
-
-// ConsumerAlarms returns an alarm if tokens are bound to their tenants, while some consumers may act for any without saying so.
-func (g *Gateway) ConsumerAlarms() (alarms finding.Alarms) {
-	if t := g.Table(); t == nil || !t.plan.Settings.Tenancy.BindsCallers() {
-		return nil
-	}
-	if names := g.credentials.WithoutTenant(); len(names) > 0 {
-		alarms.Add(finding.ConsumerWithoutTenant, "consumers without a tenant can act for any tenant: %s", escape.CutList(names, 5))
-	}
-	return alarms
 }
 
 // takeTenant reads the tenant's name from a request's path into x.PathTenant, before a route is chosen. It then removes the name and the

@@ -26,8 +26,8 @@ type Consumers struct {
 	// byKey has the consumers with each API key, by its SHA-256 in hexadecimal digits. byLogin has them by name and by
 	// Username. Requests with an API key or a Username of several consumers are refused.
 	byKey, byLogin shardmap.Map[[]*consumer]
-	// withoutTenant returns the result of Checker.WithoutTenant, which it computes once.
-	withoutTenant func() []string
+	// These return the results of Checker.WithoutRoutes and Checker.WithoutTenant, which they compute once.
+	withoutRoutes, withoutTenant func() []string
 }
 
 type consumer struct {
@@ -77,15 +77,20 @@ func (c *Consumers) with(changes map[string]*spec.Consumer) *Consumers {
 		}
 	}
 	next := &Consumers{byKey: byKey.Map, byLogin: byLogin.Map}
-	next.withoutTenant = sync.OnceValue(next.findWithoutTenant)
+	next.withoutRoutes = sync.OnceValue(func() []string { return next.find(lacksRoutes) })
+	next.withoutTenant = sync.OnceValue(func() []string { return next.find(lacksTenant) })
 	return next
 }
 
-func (c *Consumers) findWithoutTenant() (names []string) {
+func lacksRoutes(c *consumer) bool { return len(c.Routes) == 0 }
+func lacksTenant(c *consumer) bool { return c.Tenant == "" }
+
+// find returns the sorted names of the matching consumers that have a key or a password.
+func (c *Consumers) find(matches func(*consumer) bool) (names []string) {
 	for _, shard := range &c.byLogin {
 		for _, list := range shard {
 			for _, one := range list {
-				if one.Tenant == "" && (len(one.Keys) > 0 || one.Password != "") {
+				if matches(one) && (len(one.Keys) > 0 || one.Password != "") {
 					names = append(names, one.name)
 				}
 			}
@@ -134,6 +139,9 @@ func (c *Checker) Change(consumers map[string]*spec.Consumer) {
 		c.Use(c.consumers.Load().with(consumers))
 	}
 }
+
+// WithoutRoutes returns the sorted names of the enabled consumers that have a key or a password, but no routes. The result is shared.
+func (c *Checker) WithoutRoutes() []string { return c.consumers.Load().withoutRoutes() }
 
 // WithoutTenant returns the sorted names of the enabled consumers that have a key or a password, but no tenant. The result is shared.
 func (c *Checker) WithoutTenant() []string { return c.consumers.Load().withoutTenant() }

@@ -12,7 +12,7 @@ func startConsumersOfTenants(t *testing.T, tenancy string) *gatewaytest.Fixture 
 	f.Put("gateway/tenants/acme", `{"clusters":{"booking":"acme-pool"},"aliases":["a1"],"hosts":["acme.example"]}`)
 	f.Put("gateway/routes/booking", `{"path":"/booking","cluster":"booking","credentials":{"apiKey":{}}}`)
 	for name, tenant := range map[string]string{"acme": `"ACME"`, "alias": `"a1"`, "globex": `"globex"`, "gone": `"gone"`, "staff": `"*"`, "stored": "null"} {
-		value := `{"keys":["` + gatewaytest.KeyHash(name) + `"],"tenant":` + tenant + `}`
+		value := `{"keys":["` + gatewaytest.KeyHash(name) + `"],"routes":["*"],"tenant":` + tenant + `}`
 		f.Put("gateway/consumers/"+name, strings.Replace(value, `,"tenant":null`, "", 1))
 	}
 	return f
@@ -46,5 +46,20 @@ func TestAlarmNamesConsumersWithoutATenant(t *testing.T) {
 	f.Put("gateway/config/tenancy", `{"domain":"t.test","resolvers":["subdomain"]}`)
 	if alarms := f.Gateway.ConsumerAlarms(); alarms != nil {
 		t.Errorf("without the resolver claim: got %v", alarms)
+	}
+}
+
+func TestAlarmNamesConsumersWithoutRoutes(t *testing.T) {
+	f := startConsumersOfTenants(t, `{"domain":"t.test","resolvers":["subdomain"]}`)
+	keys := `"keys":["` + gatewaytest.KeyHash("old") + `"]`
+	f.Put("gateway/consumers/old", `{`+keys+`}`)
+	f.Put("gateway/consumers/disabled", `{"enabled":false,`+keys+`}`)
+	f.Put("gateway/consumers/revoked", `{}`)
+	if alarms := f.Gateway.ConsumerAlarms(); len(alarms) != 1 || !strings.HasSuffix(alarms[0].Text, ": old") {
+		t.Errorf("got %v, want one alarm about old", alarms)
+	}
+	f.Put("gateway/consumers/old", `{"routes":["*"],`+keys+`}`)
+	if alarms := f.Gateway.ConsumerAlarms(); alarms != nil {
+		t.Errorf("with routes: got %v", alarms)
 	}
 }
