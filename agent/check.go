@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"grapevine/gateway"
+	"grapevine/gateway/analysis"
 	"grapevine/gateway/certs"
 	"grapevine/gateway/http1"
 	"grapevine/gateway/spec"
@@ -66,6 +67,15 @@ func (a *Agent) logIdleSettings() {
 	if !a.settings.mayUseTLS() && len(a.file.Certificates) > 0 {
 		a.logger.Warn("the configuration files list certificates, but the node has no HTTPS listener: set listeners.https, for example to :8443")
 	}
+}
+
+// logClosedPaths logs a warning for each path that the files close on a host that a route names.
+func (a *Agent) logClosedPaths() {
+	if a.gateway == nil {
+		return
+	}
+	table := a.gateway.Table()
+	a.logOpened(analysis.ClosedByFiles(table.ChangeSince(table)))
 }
 
 // logNotices logs warnings about static files that are valid but probably not what the user meant.

@@ -43,6 +43,7 @@ func CheckStart(config Config, log io.Writer) (err error) {
 	if err := a.checkTable(); err != nil {
 		return err
 	}
+	a.logClosedPaths()
 	return errors.Join(a.checkCertificates(), a.checkListeners(), a.checkAdvertise(), a.checkMembership(), a.checkLeaderRelease())
 }
 

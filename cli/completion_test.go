@@ -52,7 +52,7 @@ func TestCompletion(t *testing.T) {
 		{[]string{"config", "get", "app/a", ""}, nil},
 		{[]string{"config", "set", "app/a", ""}, nil},
 		{[]string{"config", "get", "--addr", "unix:///none", "app/"}, nil},
-		{[]string{"routes", ""}, []string{"list", "explain", "lint"}},
+		{[]string{"routes", ""}, []string{"list", "explain", "lint", "compare"}},
 		{[]string{"routes", "explain", "PA"}, []string{"PATCH"}},
 		{[]string{"routes", "explain", "GET", ""}, nil},
 		{[]string{"routes", "explain", "--cl"}, []string{"--client"}},

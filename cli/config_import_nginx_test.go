@@ -221,7 +221,7 @@ func TestImportedAliasBypassesOnlyRestrictions(t *testing.T) {
 		"":                                  false,
 		"allow 10.0.0.0/8; deny all;":       false,
 		"location /hidden/ { return 404; }": true,
-		"location /private { alias /www/private; allow 10.0.0.0/8; deny all; }": true,
+		"location /private { alias /www/private; allow 10.0.0.0/8; deny all; }": false, // the import marks the exception for /private/a.php
 	} {
 		result, err := nginx.Convert([]spec.Input{{Name: "site.conf", Data: fmt.Appendf(nil, site, more)}})
 		if err != nil {

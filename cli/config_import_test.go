@@ -19,6 +19,7 @@ import (
 	"grapevine/cli/internal/importer/yarp"
 	"grapevine/gateway"
 	"grapevine/gateway/exchange"
+	"grapevine/gateway/gatewaytest"
 	"grapevine/gateway/spec"
 	"grapevine/kv"
 )
@@ -293,4 +294,35 @@ func isNoticedAsStricter(g *gateway.Gateway, result *importer.Result, request, l
 	}
 	_, _, stricter, _ := configcmd.ImportedFile(result) // it has been loaded
 	return slices.ContainsFunc(stricter, func(f spec.Fault) bool { return f.Key == "gateway/routes/"+e.Route })
+}
+
+func TestImportKeepsTheMeaningOfProtectedPaths(t *testing.T) {
+	result, err := convertAs("nginx", spec.Input{Name: "nginx.conf", Data: []byte(`
+		server { listen 80 default_server; location /metrics { return 403; } location /ops/ { allow 10.0.0.0/8; deny all; proxy_pass http://app.invalid; } }
+		server { listen 80; server_name a.test; allow 10.0.0.0/8; deny all;
+			location / { proxy_pass http://app.invalid; }
+			location /admin/ { proxy_pass http://app.invalid; }
+			location /staff { proxy_pass http://app.invalid; }
+			location /api/ { allow all; auth_request /check; proxy_pass http://api.invalid; }
+			location = /check { internal; proxy_pass http://login.invalid; }
+		}
+		server { listen 80; server_name b.test; location / { proxy_pass http://app.invalid; } location /blog/ { proxy_pass http://blog.invalid; } }
+		server { listen 80; server_name c.test; location / { proxy_pass http://app.invalid; } location ~ \.php$ { proxy_pass http://php.invalid; } }`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, file, _, err := configcmd.ImportedFile(result)
+	if err != nil {
+		t.Fatal(err)
+	}
+	table := gatewaytest.StartWith(t, gatewaytest.NewStore(t), gateway.Options{Static: file}).Gateway.Table()
+	for url, want := range map[string]int{
+		"a.test/admin/x": 403, "a.test/api/x": 0, "b.test/admin/x": 0, "b.test/staff-list": 0, "c.test/staff/x": 0, "b.test/metrics/x": 0, "b.test/ops/x": 0,
+		"d.test/metrics/x": 403, "d.test/ops/x": 403,
+	} {
+		e, err := table.Explain(gateway.Question{URL: url, Client: netip.MustParseAddr("192.0.2.1")})
+		if err != nil || e.Status != want {
+			t.Errorf("%s: got %d (%s) and %v, want %d", url, e.Status, e.Detail, err, want)
+		}
+	}
 }

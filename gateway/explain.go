@@ -62,6 +62,10 @@ type Explanation struct {
 	Candidates     []Candidate           `json:"candidates" doc:"routes whose host and path match, in the order in which they are tried"`
 	Near           []NearRoute           `json:"near,omitempty" doc:"for the status 404: up to five other routes that almost match, the nearest first"`
 	Forward        *upstream.Forward     `json:"forward,omitempty" doc:"the request as a backend would receive it; absent if the gateway responds itself"`
+
+	// Guards has the ids of all routes whose restrictions apply. RestrictedBy is one of them.
+	Guards []string `json:"-"`
+	checks []appliedCheck
 }
 
 // Candidate is a route whose host and path match the request.
@@ -114,6 +118,13 @@ func (t *Table) Explain(q Question) (Explanation, error) {
 // owners returns the ids of the objects whose settings apply to the request.
 func (e *Explanation) owners() errcode.Owners {
 	o := errcode.Owners{Route: e.Route, Guard: e.RestrictedBy, Tenant: e.Tenant}
+	if e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden {
+		setting := errcode.Setting(e.Code, e.Setting, errcode.Owners{})
+		i := slices.IndexFunc(e.checks, func(c appliedCheck) bool { return strings.Contains(setting, c.field) })
+		if i >= 0 && e.checks[i].route != e.Route {
+			o.Route, o.Guard = e.checks[i].route, ""
+		}
+	}
 	if e.Forward != nil {
 		o.Cluster = e.Forward.Cluster
 	}

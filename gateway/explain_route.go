@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"grapevine/gateway/errcode"
@@ -83,9 +84,7 @@ func (t *Table) decide(e *Explanation, x *exchange.Exchange, kind probe, found m
 		t.failUnmatched(x, found)
 	default:
 		e.Route, e.ManagedBy, e.Closed = found.route.id, found.route.planned.Spec.ManagedBy, whyClosed(found.route.planned.Spec)
-		if guard := found.route.guard; guard != nil {
-			e.RestrictedBy = guard.ID
-		}
+		e.findChecks(found.route)
 		found.route.canonicalizeTarget(&x.Request, path, query)
 		t.decideRoute(e, x, found.route)
 		return
@@ -136,11 +135,14 @@ func (t *Table) decideRoute(e *Explanation, x *exchange.Exchange, r *route) {
 		e.Forward, e.Detail = r.target(x).Explain(x, t.plan.Settings, r.planned)
 	} else {
 		e.Status, e.Detail = x.Response.Status, fmt.Sprintf("Route %s responds without a backend.", r.id)
+		if i := slices.IndexFunc(e.checks, func(c appliedCheck) bool { return c.field == "respond" && c.route != r.id }); i >= 0 {
+			e.Detail = fmt.Sprintf("Route %s refuses this path. For an exception, give it a route with allowAnonymous.", e.checks[i].route)
+		}
 		if to := x.Response.Fields.Get("Location"); to != nil {
 			e.Detail = fmt.Sprintf("Route %s redirects to %s", r.id, to)
 		}
 	}
-	e.Steps, e.UnreachedSteps = append(e.Steps, x.DryRun.Steps...), unreachedSteps(r.planned, x.DryRun.Steps)
+	e.Steps, e.UnreachedSteps = slices.Concat(e.Steps, x.DryRun.Steps, e.checksReport()), unreachedSteps(r.planned, x.DryRun.Steps)
 	if x.DryRun.Status != 0 {
 		e.Status, e.Code, e.Detail = x.DryRun.Status, x.DryRun.Code, x.DryRun.Detail
 		e.Setting, e.Observed = x.DryRun.Setting, x.DryRun.Observed

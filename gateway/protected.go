@@ -18,10 +18,10 @@ import (
 
 // failProtected returns a step's function that responds with 404, because the route guard doesn't exist for the request.
 func failProtected(guard string) func(*exchange.Exchange) bool {
-	why := fmt.Errorf("route %s protects this path, and is disabled or is for other hosts, listeners or clients", guard)
+	why := fmt.Errorf("route %s protects this path, but has another host or listener, is for other clients, or is disabled", guard)
 	return func(x *exchange.Exchange) bool {
 		if x.DryRun != nil {
-			errcode.NoRoute.Predict(x, "The "+why.Error()+". To serve the path here, give it a route with allowAnonymous or a check of its own.")
+			errcode.NoRoute.Predict(x, "The "+why.Error()+". To serve the path here, add this host to that route, or give the path a route with allowAnonymous or a check of its own.")
 		}
 		x.Fail(errcode.NoRoute.Problem(noRoute))
 		x.Cause, x.RestrictedBy = why, guard
@@ -29,8 +29,11 @@ func failProtected(guard string) func(*exchange.Exchange) bool {
 	}
 }
 
-// withholdHeadersStep returns the step that removes headers from a request.
+// withholdHeadersStep returns the step that removes headers from a request, or nil if there are none.
 func withholdHeadersStep(headers []string) *exchange.Step {
+	if len(headers) == 0 {
+		return nil
+	}
 	names := identity.NewNames(headers...)
 	return &exchange.Step{Name: "headers that forwardAuth sets on other routes", Request: func(x *exchange.Exchange) bool {
 		x.Request.Fields.DelFunc(names.Has)
@@ -55,11 +58,11 @@ type guardReport struct {
 	findGuards sync.Once
 	guards     map[string][]string // the ids of each route's guards, by its key
 
+	findRemarks sync.Once
+	remarks     map[string]analysis.Result // by the key of each route
+
 	findProtected sync.Once
 	protected     []string
-
-	findUndecided sync.Once
-	undecided     finding.Alarms
 
 	findUnfollowed sync.Once
 	unfollowed     finding.Alarms
@@ -81,7 +84,14 @@ func (t *Table) guardsOf(r *route) []string {
 	return report.guards[r.planned.Key]
 }
 
-// ProtectedRoutes returns the sorted keys of the routes that get another route's checks, or 404, only because it protects a path.
+// remarkOn returns the finding that r misses a site, or is public inside a private route. It has no keys if there is none.
+func (t *Table) remarkOn(r *route) analysis.Result {
+	report := t.guardReport
+	report.findRemarks.Do(func() { report.remarks = analysis.Remarks(t.ChangeSince(t)) })
+	return report.remarks[r.planned.Key]
+}
+
+// ProtectedRoutes returns the sorted keys of the routes that older nodes may serve differently, because another route protects their paths.
 func (g *Gateway) ProtectedRoutes() []string {
 	t := g.Table()
 	if t == nil {
@@ -90,13 +100,6 @@ func (g *Gateway) ProtectedRoutes() []string {
 	report := t.guardReport
 	report.findProtected.Do(func() { report.protected = analysis.ProtectedRoutes(t.ChangeSince(t)) })
 	return slices.Clone(report.protected)
-}
-
-// UndecidedPaths returns alarms for the paths that are protected on one host, and open at the same backend on another.
-func (t *Table) UndecidedPaths() finding.Alarms {
-	report := t.guardReport
-	report.findUndecided.Do(func() { report.undecided = analysis.UndecidedPaths(t.ChangeSince(t)) })
-	return slices.Clone(report.undecided)
 }
 
 // UnfollowedServices returns alarms for the restrictions that wait for a service, and for the hosts and paths that stored copies hide.

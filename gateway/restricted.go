@@ -142,7 +142,7 @@ func (c *compiler) newDerivedRoute(d selection.Decision) *route {
 		id: r.id, planned: c.selection.Effective(d), rules: r.rules, policy: r.policy,
 		cluster: r.cluster, lazy: r.lazy, split: r.split, replaced: r.replaced, routeState: new(*r.routeState),
 	}
-	guarded.guard, guarded.metered = d.Guard, c.compiledRoute(d.Quota)
+	guarded.decision, guarded.guard, guarded.metered = &d, d.Guard, c.compiledRoute(d.Quota)
 	guarded.metrics.Store(c.gateway.metrics.of(r))
 	switch d.Closed {
 	case selection.Reserved:
@@ -156,7 +156,7 @@ func (c *compiler) newDerivedRoute(d selection.Decision) *route {
 		return guarded
 	}
 	if d.Withholds {
-		guarded.withheld = withholdHeadersStep(c.selection.Withheld(d.Route))
+		guarded.withheld = withholdHeadersStep(c.selection.Withheld(d))
 	}
 	if guarded.planned.Invalid {
 		guarded.dropContent()
@@ -178,7 +178,7 @@ func (r *route) dropContent() {
 	r.cluster = nil
 	r.lazy = nil
 	r.split = nil
-	r.routeState = &routeState{cors: r.cors, pages: r.pages, guard: r.guard}
+	r.routeState = &routeState{cors: r.cors, pages: r.pages, guard: r.guard, decision: r.decision}
 }
 
 // useGuards gives the derived route r the forward authentication and the credential checks of the decision's guards, and adapts its
@@ -186,10 +186,15 @@ func (r *route) dropContent() {
 func (c *compiler) useGuards(r *route, d selection.Decision) {
 	r.policy = routing.NewPolicy(r.planned.Spec)
 	var ids []string
-	if d.Route.Spec.Credentials != nil {
+	if d.Overruled&plan.Who != 0 {
+		r.auth = nil
+	} else if d.Route.Spec.Credentials != nil {
 		ids = append(ids, r.id)
 	}
-	for guard := range d.Guards() {
+	for guard, overruled := range d.GuardsWithKinds() {
+		if overruled&plan.Who != 0 {
+			continue
+		}
 		r.auth = cmp.Or(c.compiledRoute(guard).auth, r.auth)
 		if guard.Spec.Credentials != nil {
 			ids = slices.Insert(ids, 0, guard.ID)

@@ -138,7 +138,7 @@ type RouteStatus struct {
 	ManagedBy   string   `json:"managedBy,omitempty" doc:"the resource from which the route is generated, if any"`
 	Rev         string   `json:"rev" doc:"revision of the key; empty if the store has none"`
 	State       string   `json:"state" doc:"live, shadowed (gets no requests), inactive (outside activeFrom and activeUntil), waiting (settings without their service), disabled or invalid"`
-	Problem     string   `json:"problem,omitempty" doc:"why it is shadowed, inactive, waiting or invalid"`
+	Problem     string   `json:"problem,omitempty" doc:"why it is shadowed, inactive, waiting or invalid; for a live route, a site that it misses, or a private route whose paths it publishes"`
 	Maintenance bool     `json:"maintenance,omitempty" doc:"under maintenance: only admitted clients are served"`
 	Hidden      bool     `json:"hidden,omitempty" doc:"shadowed because a route of a higher layer has the same id"`
 	ServingRev  string   `json:"servingRev,omitempty" doc:"revision of the live version; absent if the store has no key, and if the route responds with 503"`
@@ -150,6 +150,9 @@ type RouteStatus struct {
 	Cache       bool     `json:"cache,omitempty" doc:"it uses the response cache"`
 
 	Requirements []string `json:"requirements,omitempty" doc:"ids of the requirements that may select its requests"`
+
+	// Mentions is the id of the other route in the Problem of a live route.
+	Mentions string `json:"-"`
 }
 
 // Routes lists live, invalid and shadowed routes by id.
@@ -205,6 +208,8 @@ func (t *Table) status(r *route) RouteStatus {
 		row.State, row.Problem = stateInactive, r.schedule().WhyInactive(now)
 	} else if by := t.shadowing(r); by != nil {
 		row.State, row.Problem = stateShadowed, fmt.Sprintf("route %q gets all its requests", by.ID)
+	} else if remark := t.remarkOn(r); remark.Keys != nil {
+		row.Problem, row.Mentions = remark.Text+"; "+remark.Remedy, plan.IDOf(remark.Keys[1])
 	}
 	return row
 }

@@ -183,6 +183,7 @@ func TestBypassOfARouteInAnotherNodesFile(t *testing.T) {
 	if text := w.write("PUT gateway/routes/all", `{"path":"/other",`+backend+`}`, ""); strings.Contains(text, "bypasses") {
 		t.Errorf("a route for another path: %s", text)
 	}
+	w.write("PUT gateway/routes/all", `{"path":"/{**r}","hosts":["gw.test"],"backends":["http://127.0.0.1:2"]}`, "")
 	const forOneHost = `{"path":"/{**r}","hosts":["gw.test"],` + backend + `}`
 	w.call(w.voter, "", "PUT gateway/routes/all", forOneHost, 422, "(on node-2, whose files differ")
 	w.write("PUT gateway/routes/all?accept=restriction_bypassed:gateway/routes/all", forOneHost, "(on node-2, whose files differ")

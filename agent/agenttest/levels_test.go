@@ -203,7 +203,7 @@ func TestPreviousReleaseStaysOutOfAConfigurationThatItWouldIgnore(t *testing.T) 
 	simulate(t, 1, 1, func(t *testing.T, s *agenttest.Simulation) {
 		leader, edge := s.Nodes[0], s.Nodes[1]
 		leader.MustSet("gateway/routes/admin", forwardingRoute("/admin/{**rest}", `,"ipAllowList":["10.0.0.0/8"]`))
-		leader.MustSet("gateway/routes/export", forwardingRoute("/admin/export", "")) // the previous release protects it too
+		leader.MustSet("gateway/routes/export", forwardingRoute("/admin/export", ""))
 		leader.MustSet(key, newerAuth)
 		<-time.After(time.Second) // the gateway builds its table
 
@@ -211,7 +211,7 @@ func TestPreviousReleaseStaysOutOfAConfigurationThatItWouldIgnore(t *testing.T) 
 		if !refused || refusal.Reason != nodeauth.ReasonLevel {
 			t.Fatalf("got %v, want a refusal", refusal)
 		}
-		keys := fmt.Sprintf("feature level %d for %s", spec.FeatureLevel, key)
+		keys := fmt.Sprintf("feature level %d for %s, gateway/routes/export", spec.FeatureLevel, key)
 		testutil.Contains(t, refusal.Message, keys+":", "upgrade this node")
 
 		runsLevel(edge, spec.MinLevel)
@@ -223,6 +223,8 @@ func TestPreviousReleaseStaysOutOfAConfigurationThatItWouldIgnore(t *testing.T) 
 		if _, err := leader.Delete(key, 10*time.Second); err != nil {
 			t.Fatal(err)
 		}
+		awaitAlarm(leader, "for gateway/routes/export, so node "+edge.Name, 10*time.Second)
+		leader.MustSet("gateway/routes/export", forwardingRoute("/admin/export/{**rest}", `,"ipAllowList":["10.0.0.0/8"]`))
 		leader.Await("the end of the alarm", 10*time.Second, func() bool { return !hasAlarm(leader, tooOldAlarm) })
 	})
 }

@@ -214,6 +214,7 @@ func contracts() map[string]contract {
 		"showExposure 200":           request("GET", "/v1/exposure", "").on(referred),
 		"listLimits 200":             request("GET", "/v1/limits", ""),
 		"checkProviders 200":         request("POST", "/v1/providers/check", ""),
+		"sampleRoutes 200":           request("GET", "/v1/routes/samples", "").on(shadowing),
 		"lintRoutes 200":             request("GET", "/v1/routes/lint", "").on(shadowing),
 		"describe 200":               request("GET", "/v1/openapi.json", ""),
 		"targets 200":                request("GET", "/targets", "").on(func(n *node) { announced(n) }),

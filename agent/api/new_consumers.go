@@ -38,8 +38,7 @@ func (a *API) checkNewConsumers(c *operation.Call, t kv.Txn) error {
 	return xslices.First(faults, operation.MaxBatchFaults)
 }
 
-const routesMissing = `is missing: a new consumer needs the ids of its routes, or "*" for all, also later ones; ` +
-	"agent consumers key and password take them with --route"
+const routesMissing = `is missing: a new consumer needs the ids of its routes, or "*" for all, also later ones`
 
 // omitsRoutes reports whether an operation puts a consumer without routes that this node's files don't have in that form.
 func (a *API) omitsRoutes(op kv.Op) bool {

@@ -91,26 +91,27 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 		write   string
 		refused string // "": it is written
 	}{
-		"a dry run":                    {nil, "DELETE routes/admin?dryRun=1", siteOpens},
-		"a wider allow list":           {nil, openExport + ",ipAllowList=[10.0.0.0/8,192.0.2.0/24]", exportBypasses},
-		"a deletion":                   {nil, "DELETE routes/admin", siteOpens},
-		"a recursive deletion":         {nil, "DELETE routes/admin?recurse=1", siteOpens},
-		"fewer methods":                {nil, "PATCH routes/admin methods=POST", siteBypasses},
-		"another path":                 {nil, "PATCH routes/admin path=/backoffice/{**r}", siteOpens},
-		"a transaction":                {nil, `POST txn {"then":[` + deleteAdmin + `]}`, siteOpens},
-		"its other branch":             {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"else":[` + deleteAdmin + `]}`, siteOpens},
-		"a catch-all for another host": {onOneHost, openSite + ",hosts=b.test", siteBypasses},
+		"a dry run":                  {nil, "DELETE routes/admin?dryRun=1", siteOpens},
+		"a wider allow list":         {nil, openExport + ",ipAllowList=[10.0.0.0/8,192.0.2.0/24]", exportBypasses},
+		"a deletion":                 {nil, "DELETE routes/admin", siteOpens},
+		"a recursive deletion":       {nil, "DELETE routes/admin?recurse=1", siteOpens},
+		"fewer methods":              {nil, "PATCH routes/admin methods=POST", siteBypasses},
+		"another path":               {nil, "PATCH routes/admin path=/backoffice/{**r}", siteOpens},
+		"a transaction":              {nil, `POST txn {"then":[` + deleteAdmin + `]}`, siteOpens},
+		"its other branch":           {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"else":[` + deleteAdmin + `]}`, siteOpens},
+		"another host that joins it": {onOtherHost, openSite + ",hosts=b.test", siteBypasses},
 
 		"a cluster that joins it as localhost": {onOtherHost, "PUT clusters/slow destinations.a.address=http://localhost:9001", siteBypasses},
 
-		"localhost for 127.0.0.1":          {onOneHost, otherSite + "http://localhost:9001", siteBypasses},
-		"the IPv6 loopback address":        {onOneHost, otherSite + `"http://[::1]:9001"`, siteBypasses},
-		"a port that is left out":          {append(onOneHost, "PATCH routes/admin backends=http://app:80"), otherSite + "http://app", siteBypasses},
+		"localhost for 127.0.0.1":          {onOtherHost, otherSite + "http://localhost:9001", siteBypasses},
+		"the IPv6 loopback address":        {onOtherHost, otherSite + `"http://[::1]:9001"`, siteBypasses},
+		"a port that is left out":          {append(slices.Clone(onOtherHost), "PATCH routes/admin backends=http://app:80"), otherSite + "http://app", siteBypasses},
 		"a private route that is replaced": {onPrivateListener, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("site", "path=/{**r}"+sameBackend) + `]}`, siteOpens},
 
 		// These paths stay protected.
 		"a route for a timeout":           {nil, openExport + ",timeout=90s", ""},
 		"a route for one host":            {nil, "PUT routes/export path=/{**r},hosts=a.test" + sameBackend, ""},
+		"a catch-all for a new host":      {onOneHost, openSite + ",hosts=b.test", ""},
 		"a disabled route":                {nil, "PATCH routes/admin enabled=false", ""},
 		"the end of inheritAccess":        {[]string{openExport + ",inheritAccess=true"}, openExport, ""},
 		"a change to the same backend":    {[]string{"PUT routes/export path=/admin/export" + otherBackend}, openExport, ""},
@@ -339,5 +340,5 @@ func TestStoredRouteOfAServiceDoesNotPublishPrivatePaths(t *testing.T) {
 		t.Fatal(err)
 	}
 	written := n.change("PUT routes/site hosts=shop.test,path=/{**r},cluster=site,timeout=5s", "")
-	testutil.Contains(t, written.body, `its requests for /admin get 404`)
+	testutil.Contains(t, written.body, `clients get 404 for /admin on host shop.test`)
 }

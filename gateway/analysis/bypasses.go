@@ -109,7 +109,7 @@ func (s *bypassSearch) report(q *routing.Request, r, guard *plan.Route) bool {
 	code, less := s.weigh(q, r, guard)
 	if pair := (bypass{r.Key, guard.Key, code}); less && !s.reported[pair] {
 		s.reported[pair] = true
-		problem := fmt.Sprintf("bypasses the restrictions of route %q: it serves the same requests, or the same paths of the backend, to more clients", guard.ID)
+		problem := fmt.Sprintf("bypasses the restrictions of route %q: it serves %s to clients that are refused there", guard.ID, placeOf(q))
 		e := keyEffect(r.Key, problem, guard.Key).as(code)
 		e.guard = guard.Key
 		e.remedy = s.remedyForService(r, guard)

@@ -1,9 +1,7 @@
 package analysis
 
 import (
-	"net/http"
 	"reflect"
-	"slices"
 	"strings"
 
 	"grapevine/gateway/auth/accessrule"
@@ -64,16 +62,9 @@ func closes(r *plan.Route) bool {
 	return accessrule.Closes(r.Spec) && !(isPublic(r) && r.Spec.Respond.Status == 404)
 }
 
-// hasContent reports whether a route answers with more than an error, a redirect or a mere acknowledgement.
+// hasContent reports whether a route answers with more than a redirect or a fixed response.
 func hasContent(r *plan.Route) bool {
-	s := r.Spec
-	return !r.Invalid && s.Redirect == nil && !s.OnlyRedirects() && (s.Respond == nil || (s.Respond.Status < 300 && !onlyAcknowledges(s)))
-}
-
-// onlyAcknowledges reports whether the fixed response of a route is a 204, or an empty answer to OPTIONS.
-func onlyAcknowledges(s *spec.Route) bool {
-	isForOptions := slices.Equal(s.Methods, []spec.Method{http.MethodOptions})
-	return s.Respond.Body == "" && (s.Respond.Status == http.StatusNoContent || isForOptions)
+	return !r.Invalid && (!r.RespondsItself() || r.Spec.Static != nil)
 }
 
 // isPublic reports whether an operator has said that a route is meant to be open.

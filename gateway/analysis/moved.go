@@ -103,7 +103,8 @@ func (s moveSearch) run() []effect {
 
 // tryPair tries requests that both routes may match, unless these would lose nothing by moving.
 func (s moveSearch) tryPair(from, to *plan.Route) {
-	if s.work > 0 && !s.reported[to.Key] && s.loss(from, to) != "" {
+	mayLoseToken := from.Key != to.Key && from.NeedsToken() && to.Kinds()&plan.Who == 0 && s.After.Counts.Restricted > 0 // to the check of a guard
+	if s.work > 0 && !s.reported[to.Key] && (s.loss(from, to) != "" || mayLoseToken) {
 		s.try(from, to, samplePaths(ruleOf(from), ruleOf(to)))
 	}
 }
@@ -168,6 +169,7 @@ func (s moveSearch) try(a, b *plan.Route, paths []string) {
 				s.record(keyEffect(to.Key, problem).as(demandsReduced))
 			}
 		default:
+			problem += ", such as " + placeOf(q)
 			if from.Key != to.Key {
 				problem = fmt.Sprintf("takes requests from route %q: %s", from.ID, problem)
 			}

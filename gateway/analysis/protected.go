@@ -3,52 +3,17 @@ package analysis
 import (
 	"cmp"
 	"fmt"
-	"maps"
-	"math"
 	"slices"
-	"strings"
 
 	"grapevine/gateway/auth/accessrule"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/plan/selection"
+	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
-	"grapevine/internal/base/finding"
-	"grapevine/internal/base/xslices"
 )
 
-// This file tells operators which routes protect the paths of others, and finds the writes that end such a protection or need a
-// decision. The protection itself needs no review, because package selection applies it to each request.
-
-// shownPath returns the path of a sample for people, without the segments that stand for any.
-func (p protectedSample) shownPath() string {
-	path, _, _ := strings.Cut(string(p.Path), "/"+unnamed)
-	return cmp.Or(strings.TrimSuffix(path, "/"), "/")
-}
-
-// shownHost returns the host of a sample, as the pattern that it was made from.
-func (p protectedSample) shownHost() string { return strings.Replace(string(p.Host), unnamed, "*", 1) }
-
-// inheritedAccess finds the routes whose requests newly get the checks of another route, or 404 in its place.
-func inheritedAccess(c *Change) (found []effect) {
-	for _, p := range c.protectedSamples().list {
-		guard := p.after.Protector
-		hadGuard := func(old *plan.Route) bool { return old.Key == c.earlierKey(guard.Key) }
-		wasSame := guard != nil && p.before.Route != nil && p.before.Route.Key == c.earlierKey(p.route.Key) && p.before.Closed == p.after.Closed
-		if guard == nil || (wasSame && slices.ContainsFunc(slices.Collect(p.before.Guards()), hadGuard)) {
-			continue
-		}
-		e := keyEffect(p.route.Key, fmt.Sprintf("its requests for %s get the checks of route %q", p.shownPath(), guard.ID), guard.Key)
-		if p.after.Closed != selection.Open {
-			const text = "its requests for %s get 404 where route %q, which protects that path, is disabled or doesn't exist"
-			e.Problem = fmt.Sprintf(text, p.shownPath(), guard.ID)
-		}
-		isSamePair := func(other effect) bool { return other.Key == e.Key && other.others[0] == guard.Key }
-		if !slices.ContainsFunc(found[max(0, len(found)-maxGuards):], isSamePair) {
-			found = append(found, e)
-		}
-	}
-	return found
-}
+// This file finds the writes that are refused because of protected paths: they end such a protection, take a path from another host,
+// or rely on a rule that older nodes lack. The protection itself needs no review, because package selection applies it to each request.
 
 // conflictingProtections finds the routes whose requests get 503, because their checks can't be combined with those of a guard.
 func conflictingProtections(c *Change) (found []effect) {
@@ -74,10 +39,13 @@ func (s *sampler) protectionOpenings() (found []opening) {
 		if reported[p.route.Key] {
 			continue
 		}
-		if o := cmp.Or(s.released(p), s.movedAway(p), s.newlyUndecided(p)); o != nil && !s.isRequired(p, o.guard) {
+		if o := cmp.Or(s.released(p), s.movedAway(p), s.takenFromHost(p), s.unknownToOlderNodes(p)); o != nil && !s.isRequired(p, o.guard) {
 			reported[p.route.Key] = true
 			found = append(found, *o)
 		}
+	}
+	if s.HasOlderNodes {
+		found = append(found, slices.DeleteFunc(s.blockedOnOlderNodes(), func(o opening) bool { return reported[o.open.Key] })...)
 	}
 	return found
 }
@@ -104,7 +72,7 @@ func (s *sampler) released(p protectedSample) *opening {
 		return nil
 	}
 	o := &opening{guard: old, open: p.route, code: requestsOpened, remedy: keepGuard(old)}
-	o.text = fmt.Sprintf("serves %s, which route %q no longer protects", p.shownPath(), old.ID)
+	o.text = fmt.Sprintf("serves %s, which route %q no longer protects", placeOf(p.Request), old.ID)
 	if s.hasMoved(old, now) {
 		o.remedy = moveBoth(old, p.route)
 	}
@@ -120,7 +88,7 @@ func (s *sampler) movedAway(p protectedSample) *opening {
 	if now := s.After.Results.Get(p.guard.Key).OperatorsRoute(); !now.Protects() { // it is weakened on purpose
 		return nil
 	}
-	text := fmt.Sprintf("leaves the backend of route %q, and so serves %s without its protection", p.guard.ID, p.shownPath())
+	text := fmt.Sprintf("leaves the backend of route %q, and so serves %s without its protection", p.guard.ID, placeOf(p.Request))
 	return &opening{guard: p.guard, open: p.route, code: requestsOpened, text: text, remedy: moveBoth(p.guard, p.route)}
 }
 
@@ -143,134 +111,77 @@ func (s *sampler) escapesGuard(p protectedSample) bool {
 	return s.escapes(guard, checkedBy(&s.RoutesAfter, p.Request))
 }
 
-// newlyUndecided returns an opening if a sample's path is protected on another host, and that is new with the change.
-func (s *sampler) newlyUndecided(p protectedSample) *opening {
-	if !p.isNewlyUndecided {
+// takenFromHost returns a finding if a sample was served on a host that its route names, and gets 404 because of another host's guard.
+// That is right for an application with two names, and wrong for another site on a shared web server, so the operator has to decide.
+func (s *sampler) takenFromHost(p protectedSample) *opening {
+	if !p.losesPath() {
 		return nil
 	}
-	o := s.undecidedOpening(p)
-	// A token that protects its own path can neither see nor change the route of another owner.
-	o.silent = s.Writer != nil && !s.Writer.Owns(p.route.Key) && s.Writer.Owns(o.guard.Key)
-	return o
+	e := s.inheritance(p)
+	return &opening{guard: s.closingGuard(p), open: p.route, code: RestrictionBypassed, text: e.Problem, remedy: e.remedy}
 }
 
-// guardOfSameSite returns the route that protects the path of a sample on another host of the sample's route, or else p.undecided,
-// which stands for all guards of that path.
-func (s *sampler) guardOfSameSite(p protectedSample) *plan.Route {
-	q := *p.Request
-	for _, host := range p.route.Spec.Hosts {
-		q.Host = sampleHost(host)
-		d := s.RoutesAfter.Decide(&q, s.RoutesAfter.Match(&q))
-		if guard := cmp.Or(d.Guard, d.Route); guard.Protects() && len(guard.Spec.Hosts) > 0 && guard.Layer != plan.LayerAnnounced {
-			return guard
-		}
-	}
-	return p.undecided
+// losesPath reports whether a configured route with hosts has served the sample, and another host's guard now closes it.
+func (p protectedSample) losesPath() bool {
+	return p.isClosedOnNamedHost() && sameKey(p.before.Route, p.route) && p.before.Closed == selection.Open
 }
 
-func (s *sampler) undecidedOpening(p protectedSample) *opening {
-	guard, host := s.guardOfSameSite(p), p.shownHost()
-	o := &opening{guard: guard, open: p.route, code: RestrictionBypassed}
-	o.text = fmt.Sprintf("serves %s on host %s to everyone, but route %q protects that path at the same backend", p.shownPath(), host, guard.ID)
-	o.remedy = fmt.Sprintf("add %s to the hosts of route %q", host, guard.ID)
-	if !slices.ContainsFunc(p.route.Forwards(), (*plan.ClusterRef).ProtectsEndpoints) { // allowAnonymous would switch that off too
-		o.remedy += fmt.Sprintf(", or, if that host has another application, give it a route with path=%s/{**rest} and allowAnonymous", p.shownPath())
-	}
-	return o
+// isClosedOnNamedHost reports whether the sample gets 404 on a host that a configured route names, because of another host's guard.
+func (p protectedSample) isClosedOnNamedHost() bool {
+	isNamed := len(p.route.Spec.Hosts) > 0 && p.route.Layer != plan.LayerAnnounced
+	return isNamed && p.after.Closed == selection.Protected && isOfOtherHost(p.after.Guard, p.Request)
 }
 
-// maxGuards limits the guards that Guards returns for a route, and maxUndecided the alarms of UndecidedPaths.
-const (
-	maxGuards    = 5
-	maxUndecided = 3
-)
-
-// Guards returns the ids of some routes whose checks or 404 the requests of another route get, by the key of that route.
-func Guards(c Change) map[string][]string {
-	return sampleGuards(&c, func(d selection.Result) []*plan.Route { return slices.Collect(d.Guards()) })
+// isOfOtherHost reports whether a guard on the request's listener has hosts, but not that of the request.
+func isOfOtherHost(guard *plan.Route, q *routing.Request) bool {
+	rule := ruleOf(guard)
+	return len(rule.Hosts) > 0 && rule.HostRank(q.Host) == 0 && rule.IsOnListener(q)
 }
 
-// ProtectedRoutes returns the sorted keys of the routes that have a guard only because it protects a path. Unlike Guards, it leaves
-// out the routes that inherit their checks in any case, as with inheritAccess.
-func ProtectedRoutes(c Change) []string {
-	guards := sampleGuards(&c, func(d selection.Result) []*plan.Route { return xslices.Except([]*plan.Route{d.Protector}, nil) })
-	return slices.Sorted(maps.Keys(guards))
-}
+const finishUpgrade = "upgrade all nodes first"
 
-// sampleGuards returns the ids of some routes that guardsOf returns for the sample requests of another route, by the key of that route.
-func sampleGuards(c *Change, guardsOf func(selection.Result) []*plan.Route) map[string][]string {
-	guards := map[string][]string{}
-	s := newSampler(c)
-	s.work = math.MaxInt
-	if !c.RoutesAfter.Protections.Any() {
+// unknownToOlderNodes returns an opening if a sample newly gets a check or 404 that a member may not apply. Those apply only the innermost
+// check, and only at the same backend and host.
+func (s *sampler) unknownToOlderNodes(p protectedSample) *opening {
+	guard := p.newGuard(s.Change)
+	if !s.HasOlderNodes || guard == nil || p.after.Protector == nil {
 		return nil
 	}
-	for _, v := range c.After.Results.Under(plan.RoutePrefix) {
-		r := v.Route
-		if r == nil || !r.HasContent() {
-			continue
-		}
-		for _, near := range s.guardsAround(r, &c.RoutesAfter, selection.UnnamedHosts) {
-			if len(guards[r.Key]) >= maxGuards {
-				break
-			}
-			for _, d := range s.requestsFor(r, near) {
-				for _, guard := range guardsOf(d) {
-					if guard.Key != r.Key && !slices.Contains(guards[r.Key], guard.ID) && len(guards[r.Key]) < maxGuards {
-						guards[r.Key] = append(guards[r.Key], guard.ID)
-					}
-				}
-			}
-		}
+	sharesBackend := s.After.Deliveries(p.route, plan.Direct).Reaches(s.After.Deliveries(guard, plan.Configured).Listed())
+	isInnermost := guard == p.after.Guard && (!p.route.StatesAccess() || p.route.InheritsAccess() || forwardedDepth(guard) > forwardedDepth(p.route))
+	if sharesBackend && isInnermost && !isOfOtherHost(guard, p.Request) {
+		return nil
 	}
-	return guards
+	text := fmt.Sprintf("nodes of an earlier release may serve %s without the protection of route %q", placeOf(p.Request), guard.ID)
+	remedy := finishUpgrade + ", or give that path a route that has these checks itself, or allowAnonymous"
+	return &opening{guard: guard, open: p.route, code: RestrictionBypassed, text: text, remedy: remedy}
 }
 
-// UndecidedPaths returns an alarm for the first few routes that serve a path on their hosts which is protected on another one.
-func UndecidedPaths(c Change) (alarms finding.Alarms) {
-	s := newSampler(&c)
-	s.work = math.MaxInt
-	for _, key := range slices.Compact(slices.Sorted(c.After.RoutesTo(c.RoutesAfter.HostedBackends()))) {
-		r := c.After.Results.Get(key).GetRoute()
-		if r == nil || len(r.Spec.Hosts) == 0 || r.StatesAccess() {
-			continue
-		}
-		if o := s.firstUndecided(r); o != nil {
-			alarm := alarms.Add(finding.PathOpen, "route %s %s", r.ID, o.text)
-			alarm.Subject, alarm.Remedy = key, o.remedy
-		}
-		if len(alarms) == maxUndecided {
-			break
-		}
-	}
-	return alarms
-}
-
-func (s *sampler) firstUndecided(r *plan.Route) *opening {
-	for _, guard := range s.guardsAround(r, &s.RoutesAfter, selection.AllHosts) {
-		for q, d := range s.requestsFor(r, guard) {
-			p := protectedSample{Request: q, route: r, undecided: s.RoutesAfter.Undecided(q, d)}
-			if p.undecided != nil && !s.isRequired(p, p.undecided) {
-				return s.undecidedOpening(p)
+// blockedOnOlderNodes returns a finding for each service that is newly below a restricted route in the store.
+func (s *sampler) blockedOnOlderNodes() (found []opening) {
+	for _, change := range s.edits() {
+		old, now := change.Old.GetRoute(), change.Now.GetRoute()
+		known := s.servicesBelow(old)
+		for _, service := range s.servicesBelow(now) {
+			if !slices.Contains(known, service) {
+				text := fmt.Sprintf("nodes of an earlier release may answer all its requests with 503, because it is below route %q", now.ID)
+				remedy := fmt.Sprintf("%s, or first write %s with the service's hosts and path, cluster=%s and inheritAccess", finishUpgrade, service.Key, service.ID)
+				found = append(found, opening{guard: now, open: service, code: RestrictionBypassed, text: text, remedy: remedy})
 			}
 		}
-	}
-	return nil
-}
-
-// Inheritance says that a route gets the checks of another one, or 404, for some of its requests.
-type Inheritance struct {
-	spec.Fault
-	// Inside is set if the route's path is inside that of the other one. allowAnonymous then makes it an exception.
-	Inside bool
-}
-
-// Inherited returns the inheritances that are new with a change.
-func Inherited(c Change) (found []Inheritance) {
-	c.findChanges()
-	for _, e := range inheritedAccess(&c) {
-		r, guard := c.After.Results.Get(e.Key).GetRoute(), c.After.Results.Get(e.others[0]).OperatorsRoute()
-		found = append(found, Inheritance{e.Fault, !r.StatesAccess() && forwardedDepth(r) >= forwardedDepth(guard)})
 	}
 	return found
+}
+
+// servicesBelow returns the announced routes that take requests from r, if that is a restricted route in the store. r may be nil.
+func (s *sampler) servicesBelow(r *plan.Route) []*plan.Route {
+	if r == nil || !isStoredGuard(r) {
+		return nil
+	}
+	own := ruleOf(r)
+	return s.near(s.RoutesAfter.Served, own, func(rule *routing.Rule) bool { return rule.Announced && rule.Opens(own) })
+}
+
+func isStoredGuard(r *plan.Route) bool {
+	return r.Restricted && r.Layer == plan.LayerOperator && r.Spec.ManagedBy == ""
 }

@@ -28,10 +28,7 @@ type protectedSample struct {
 	*routing.Request
 	route, guard  *plan.Route
 	before, after selection.Result
-	// undecided is the result of selection.Table.Undecided after the change.
-	undecided        *plan.Route
-	isNewlyUndecided bool
-	guardEdited      bool // the change affects the guard
+	guardEdited   bool // the change affects the guard
 }
 
 // protectedSamples has the samples of a change.
@@ -40,7 +37,7 @@ type protectedSamples struct {
 	gaveUp bool
 }
 
-// protectedSamples returns the samples that a guard binds, has bound, or would bind on another host. It caches the result.
+// protectedSamples returns the samples that a guard binds or has bound. It caches the result.
 func (c *Change) protectedSamples() *protectedSamples {
 	if c.protected != nil {
 		return c.protected
@@ -52,10 +49,8 @@ func (c *Change) protectedSamples() *protectedSamples {
 	s, edited := newSampler(c), c.editedRoutes()
 	keys := slices.Sorted(maps.Keys(edited))
 	editedBefore, editedAfter := new(selection.Table), new(selection.Table)
-	hosts := selection.OwnHosts // a lint needs only the guards that conflict
 	if !c.all {
 		editedBefore, editedAfter = c.RoutesBefore.Only(keys), c.RoutesAfter.Only(keys)
-		hosts = selection.AllHosts
 	}
 	exposed := s.exposedBy(keys, editedBefore, editedAfter)
 	if c.Budget == 0 {
@@ -70,13 +65,18 @@ func (c *Change) protectedSamples() *protectedSamples {
 		if isReached {
 			now = &c.RoutesAfter
 		}
-		guards := slices.Concat(s.guardsAround(r, now, hosts), s.guardsAround(r, editedBefore, hosts))
+		guards := slices.Concat(s.guardsAround(r, now), s.guardsAround(r, editedBefore))
 		if old := c.Before.Results.Get(key).GetRoute(); edited[key] && !c.all && c.hasMoved(old, r) {
-			guards = append(guards, s.guardsAmong(c.RoutesBefore.Around(c.Before, old, selection.UnnamedHosts))...)
+			guards = append(guards, s.guardsAmong(c.RoutesBefore.Around(c.Before, old))...)
 		}
+		closings := 0 // on a shared server, each site may be closed by the guards of all others
 		for _, guard := range guards {
-			if isRefused := s.collectSamples(protectedSample{route: r, guard: guard, guardEdited: edited[guard.Key]}); isRefused {
-				break // on a shared server, each site may be open for the guards of all others
+			isElsewhere := len(r.Spec.Hosts) > 0 && len(guard.Spec.Hosts) > 0 && !plan.ShareHosts(ruleOf(r).Hosts, ruleOf(guard).Hosts)
+			if isElsewhere && closings >= maxGuards && c.After.Results.Get(guard.Key).OperatorsRoute() == guard {
+				continue
+			}
+			if s.collectSamples(protectedSample{route: r, guard: guard, guardEdited: edited[guard.Key]}) {
+				closings++
 			}
 		}
 	}
@@ -116,13 +116,19 @@ func (c *Change) editedRoutes() map[string]bool {
 // other requests than before, so that all guards count for it, and not only the edited ones. tables have the edited guards of each plan.
 func (s *sampler) exposedBy(edited []string, tables ...*selection.Table) map[string]bool {
 	exposed := map[string]bool{}
-	searches := pathSearches{}
+	searches, protectsFiles := pathSearches{}, false
+	hasSites := map[string]bool{} // by the backends of a guard, which thousands may share
 	for _, t := range tables {
 		for guard := range t.Protections.Routes() {
-			searches.add(t.Plan.Deliveries(guard, plan.Configured).Listed(), guardedStarts(guard))
+			backends := t.Plan.Deliveries(guard, plan.Configured).Listed()
+			if !s.keepsProtection(guard.Key) {
+				backends = t.Plan.ProtectedBackends(guard)
+			}
+			searches.add(backends, guardedStarts(guard))
+			protectsFiles = protectsFiles || (guard.Protects() && guard.Files() != nil)
 			onlyMoves := s.Before.Results.Get(guard.Key) == s.After.Results.Get(guard.Key) // it binds the routes inside it at any backend
-			if guard.Spec.NamesPaths() && !onlyMoves {
-				for _, inside := range s.near(s.RoutesAfter.Served, foldedIgnoringCase(guard), func(*routing.Rule) bool { return true }) {
+			if !onlyMoves {
+				for _, inside := range s.near(s.RoutesAfter.Served, foldedIgnoringCase(guard), s.mayBeInside(guard, backends, hasSites)) {
 					exposed[inside.Key] = false
 				}
 			}
@@ -130,6 +136,13 @@ func (s *sampler) exposedBy(edited []string, tables ...*selection.Table) map[str
 	}
 	for _, key := range s.routesFound(searches.withClusters(s.Change)) {
 		exposed[key] = false
+	}
+	if protectsFiles {
+		for r := range s.routes(true) {
+			if r.Spec.Static != nil || r.Spec.StaticFirst != nil {
+				exposed[r.Key] = false
+			}
+		}
 	}
 	for _, key := range edited {
 		exposed[key] = true
@@ -144,6 +157,33 @@ func (s *sampler) exposedBy(edited []string, tables ...*selection.Table) map[str
 	return exposed
 }
 
+// mayBeInside returns a filter for the rules that overlap a guard. One without hosts leaves all sites alone, unless one has its backends.
+func (s *sampler) mayBeInside(guard *plan.Route, backends []string, hasSites map[string]bool) func(*routing.Rule) bool {
+	if len(guard.Spec.Hosts) > 0 || guard.Spec.RejectsAll() {
+		return func(*routing.Rule) bool { return true }
+	}
+	name := strings.Join(backends, " ")
+	reachesSites, isKnown := hasSites[name]
+	if !isKnown {
+		reachesSites = slices.ContainsFunc(slices.Collect(s.After.RoutesTo(s.After.WithClusters(backends))), func(key string) bool {
+			r := s.After.Results.Get(key).GetRoute()
+			return r != nil && len(r.Spec.Hosts) > 0
+		})
+		hasSites[name] = reachesSites
+	}
+	return func(rule *routing.Rule) bool { return reachesSites || len(rule.Hosts) == 0 || rule.Announced }
+}
+
+// keepsProtection reports whether a route has the same kinds of checks for the same requests and backends after the change. Then the
+// clusters of all tenants need no visit.
+func (c *Change) keepsProtection(key string) bool {
+	old, now := c.Before.Results.Get(key).OperatorsRoute(), c.After.Results.Get(key).OperatorsRoute()
+	if old == nil || now == nil || c.hasMoved(old, now) {
+		return false
+	}
+	return old.Kinds() == now.Kinds() && spec.SameRequests(old.Spec, now.Spec) && old.ForwardedPath().Shape() == now.ForwardedPath().Shape()
+}
+
 // foldedIgnoringCase returns a guard's FoldedRule, for a search among rules with capitals.
 func foldedIgnoringCase(guard *plan.Route) *routing.Rule {
 	rule := guard.FoldedRule(false)
@@ -152,8 +192,8 @@ func foldedIgnoringCase(guard *plan.Route) *routing.Rule {
 }
 
 // guardsAround returns the routes of a table that may bind r.
-func (s *sampler) guardsAround(r *plan.Route, t *selection.Table, hosts selection.Hosts) []*plan.Route {
-	return s.guardsAmong(t.Around(s.After, r, hosts))
+func (s *sampler) guardsAround(r *plan.Route, t *selection.Table) []*plan.Route {
+	return s.guardsAmong(t.Around(s.After, r))
 }
 
 func (s *sampler) guardsAmong(searches []selection.Search) (guards []*plan.Route) {
@@ -167,30 +207,35 @@ func (s *sampler) guardsAmong(searches []selection.Search) (guards []*plan.Route
 	return slices.Compact(guards)
 }
 
-// collectSamples completes a sample for each request of its two routes, and keeps those that protection concerns. It reports
-// whether one of them needs a decision of the operator.
-func (s *sampler) collectSamples(sample protectedSample) (isRefused bool) {
+// collectSamples completes a sample for each request of its two routes, and keeps those that protection concerns. It reports whether
+// one of them is newly closed.
+func (s *sampler) collectSamples(sample protectedSample) (closes bool) {
 	for q, after := range s.requestsFor(sample.route, sample.guard) {
 		sample.Request, sample.after = q, after
 		sample.before = s.RoutesBefore.Decide(q, s.RoutesBefore.Match(q))
-		sample.undecided = s.RoutesAfter.Undecided(q, after)
-		sample.isNewlyUndecided = sample.undecided != nil && s.RoutesBefore.Undecided(q, sample.before) == nil
-		isRefused = isRefused || (sample.isNewlyUndecided && !s.isRequired(sample, sample.undecided))
 		wasKept := sample.before.Guard != nil || (sample.before.Route == nil && sample.guardEdited)
-		if wasKept || after.Guard != nil || sample.isNewlyUndecided {
+		if wasKept || after.Guard != nil {
 			s.protected.list = append(s.protected.list, sample)
 		}
+		closes = closes || (after.Closed == selection.Protected && (s.all || sample.before.Closed == selection.Open))
 	}
-	return isRefused
+	return closes
 }
 
 // requestsFor yields a stranger's requests for paths of guard that r serves after the change, each with its decision.
 func (s *sampler) requestsFor(r, guard *plan.Route) iter.Seq2[*routing.Request, selection.Result] {
 	own, protected := ruleOf(r), guard.FoldedRule(false)
 	paths := samplePaths(protected, own)
+	if protected.Regex != nil { // people read the samples, and those of an expression that ignores case are in capitals
+		paths = samplePaths(routing.NewRule(guard.ID, &spec.Route{PathRegex: guard.Spec.PathRegex}, nil), own)
+	}
 	if r.ChangesPath() || guard.ChangesPath() {
 		ofOwn := samplePaths(own, own)
 		paths = slices.Concat(paths, ofOwn, translate(samplePaths(protected, protected), guard, r, ofOwn[0]))
+	}
+	if files, ofGuard := r.Files(), guard.Files(); files != nil && ofGuard != nil {
+		names := ofGuard.FoldedRule(false)
+		paths = append(paths, translate(samplePaths(names, names), ofGuard, files, samplePaths(own, own)[0])...)
 	}
 	paths = xslices.Distinct(paths)
 	stranger := &spec.Route{Methods: guard.Spec.Methods, Headers: guard.Spec.Headers, Query: guard.Spec.Query}

@@ -45,8 +45,6 @@ type opening struct {
 	code         string      // the code of its finding, unless a warning about the same two routes has another code
 	loss, remedy string
 	text         string // what its finding says, unless requests move from guard to open
-	// silent means that the author must not learn of it. It then only replaces the warnings about the two routes.
-	silent bool
 }
 
 // describe returns the text of the finding with a code.
@@ -79,9 +77,6 @@ func (r Report) withOpenings(found []opening) Report {
 		keys := slices.Compact([]string{o.open.Key, o.guard.Key})
 		name := strings.Join(keys, " ")
 		replaced[name] = true
-		if o.silent {
-			continue
-		}
 		f := finding.Finding{Code: cmp.Or(codes[name], o.code), Severity: finding.Critical, Keys: keys, Remedy: o.remedy}
 		critical = append(critical, NewResult(f, spec.Fault{Key: o.open.Key, Problem: o.describe(f.Code)}))
 	}
@@ -121,7 +116,7 @@ func openings(c *Change) (found []opening, gaveUp bool) {
 		if s.Requirements != nil && !s.demandsOn(s.after(), to, q).loses(s.before().ownDemands(from), accessrule.ReviewOfBypasses) {
 			return false // the checks have moved to a requirement
 		}
-		found = append(found, opening{guard: from, open: to, code: code, loss: loss(from, to), remedy: s.remedyFor(from, to, code)})
+		found = append(found, opening{guard: from, open: to, code: code, loss: loss(from, to) + ", such as " + placeOf(q), remedy: s.remedyFor(from, to, code)})
 		return true
 	}
 	search := moveSearch{sampler: s, matters: guards, loss: loss, selected: checkedBy, compare: opens, reported: reported}

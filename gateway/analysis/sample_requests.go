@@ -2,6 +2,7 @@ package analysis
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"net/url"
 	"regexp"
@@ -208,15 +209,19 @@ func checkedBy(t *selection.Table, q *routing.Request) *plan.Route {
 		return d.Claim
 	case d.Guard == nil:
 		return d.Route
+	case !hasContent(d.Guard) && !d.Guard.Invalid && !closes(d.Guard): // a redirect or a fixed response only lends its checks
+		return t.Effective(d.Decision)
 	}
-	r := d.Guard
-	for guard := range d.Guards() {
-		if guard != d.Guard {
-			r = r.WithRestrictionsOf(guard)
-		}
+	var applied []*plan.Route
+	for guard, overruled := range d.GuardsWithKinds() {
+		applied = append(applied, guard.Without(overruled))
+	}
+	r := applied[len(applied)-1] // d.Guard
+	for _, guard := range applied[:len(applied)-1] {
+		r = r.WithRestrictionsOf(guard)
 	}
 	if d.Route.Restricted {
-		r = r.WithRestrictionsOf(d.Route)
+		r = r.WithRestrictionsOf(d.Route.Without(d.Overruled))
 	}
 	if len(r.Spec.Clients) > 0 && r.Spec.IPAllowList == nil { // a guard refuses other clients
 		r = new(*r)
@@ -243,3 +248,27 @@ func (s *sampler) receives(r, other *plan.Route, counts func(*routing.Request) b
 
 // sameKey reports whether a and b are versions of the same route. It is false if either is nil.
 func sameKey(a, b *plan.Route) bool { return a != nil && b != nil && a.Key == b.Key }
+
+// placeOf returns the path and the host of a sample for people.
+func placeOf(q *routing.Request) string { return placeOn(q, shownHost(q)) }
+
+func placeOn(q *routing.Request, hosts string) string {
+	if hosts == "" {
+		return shownPath(q) + " on any host"
+	}
+	return shownPath(q) + " on host " + hosts
+}
+
+// shownHost returns the pattern from which the host of a sample was made.
+func shownHost(q *routing.Request) string { return strings.Replace(string(q.Host), unnamed, "*", 1) }
+
+// shownPath returns the path of a sample, with parameters for the segments that stand for any, and without these at its end.
+func shownPath(q *routing.Request) string {
+	segments := strings.Split(strings.TrimRight(string(q.Path), "/"+unnamed), "/")
+	for i, segment := range segments {
+		if segment == unnamed {
+			segments[i] = fmt.Sprintf("{p%d}", i)
+		}
+	}
+	return cmp.Or(strings.Join(segments, "/"), "/")
+}

@@ -77,14 +77,7 @@ func newFiles(r *spec.Route, s *spec.Static, locate func(path string) Location) 
 	if s.APIPrefixes == nil {
 		f.apiPrefixes = spec.DefaultAPIPrefixes()
 	}
-	switch {
-	case s.RemovePrefix != "":
-		f.remove = len(spec.Path(s.RemovePrefix).Template().Segments)
-	case r.PathRemovePrefix != "":
-		f.remove = len(r.PathRemovePrefix.Template().Segments)
-	case r.Path != "":
-		f.remove = max(len(r.Path.Template().Segments)-1, 0) // the last segment is the name of the file, or a catch-all parameter
-	}
+	f.remove = len(s.RemovedFrom(r).Template().Segments)
 	return f
 }
 

@@ -2,7 +2,6 @@ package plan
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -10,9 +9,7 @@ import (
 	"grapevine/gateway/spec"
 )
 
-// This file validates the route that a service announces, and keeps it from bypassing configured routes. A guard here is a route in
-// the store that checks its clients, for example with requireAuth. If a guard has the path /admin/{**rest} and a service announces
-// /admin/users, the announced route would be tried first and skip the check. So it is invalid.
+// This file validates the route that a service announces, and decides when a file's route stands in for it.
 
 // validateAnnouncedRoute validates the route that a service announces, or announced before its last instance left. If
 // this version doesn't support a part of it, the route is invalid, so that no part is silently ignored.
@@ -23,9 +20,6 @@ func (p *planner) validateAnnouncedRoute(key string, f *Service, v *Result) {
 		faults = p.checkRoute(InstancePrefix+f.ID, LayerAnnounced, f.route)
 	} else {
 		faults = p.applySettings(r, v.Settings)
-	}
-	if len(faults) == 0 {
-		faults = p.bypassedGuards(f)
 	}
 	if len(faults) > 0 {
 		r.Invalid = true
@@ -103,73 +97,4 @@ func (f *Service) protectedLists() []string {
 		return nil
 	}
 	return f.elected.protected
-}
-
-// bypassedGuards returns a fault if an announced route would get requests that now belong to an operator's route
-// with access control. Only an operator can allow this: with a route of its own that forwards requests to the
-// cluster of the announced instances.
-func (p *planner) bypassedGuards(f *Service) spec.Faults {
-	rule := routing.NewRule(f.ID, f.route, nil)
-	rule.Announced = true
-	// A route for a whole host would overlap with every guard without hosts. So such guards don't make a route with hosts
-	// invalid. Their restrictions are instead applied to each request that they would have got.
-	opens := func(guard *routing.Rule) bool {
-		return (len(rule.Hosts) == 0 || len(guard.Hosts) > 0) && rule.Opens(guard)
-	}
-	for key, guards := range p.guardEdit.Now().Under("") {
-		if slices.ContainsFunc(guards, opens) {
-			return spec.Faults{valueFault(InstancePrefix+f.ID, "path", f.route.Path,
-				fmt.Sprintf("would bypass the access rules of route %q; to allow that, write an operator's route with cluster %q", IDOf(key), f.ID))}
-		}
-	}
-	return nil
-}
-
-// setGuard records the rules of an operator's route that restricts access, even if this version can't serve the route. If rules is
-// nil, it removes them.
-func (p *planner) setGuard(key string, rules []*routing.Rule) {
-	if rules == nil && p.guardEdit.Get(key) == nil {
-		return
-	}
-	p.guarded = true
-	if rules == nil {
-		p.guardEdit.Del(key)
-	} else {
-		p.guardEdit.Set(key, rules)
-	}
-}
-
-// announcedRoutes returns the keys of announced routes for which there is no operator's route.
-func (p *planner) announcedRoutes() (keys []string) {
-	for service := range p.resultEdit.Under(InstancePrefix) {
-		if key := RoutePrefix + IDOf(service); !p.hasStoredRoute(key) {
-			keys = append(keys, key)
-		}
-	}
-	return keys
-}
-
-// guards returns the rules of an operator's route if the route has access control. It also returns the rules if a
-// field for access control has a fault.
-func (v *Result) guards() []*routing.Rule {
-	r := v.GetRoute()
-	switch {
-	case r == nil || r.Layer != LayerOperator || v.isGenerated(): // a Kubernetes namespace must not block announcements
-		return nil
-	case (r.Restricted && checksClients(r.Spec)) || concernsAccess(v.Faults): // checksClients copies the route
-		return invalidRules(r.ID, r.Spec, v.Faults, nil)
-	default:
-		return nil
-	}
-}
-
-// checksClients reports whether a route in the store keeps announced routes away from its requests. The restrictions
-// that are cleared here don't: an announced route is served with them.
-func checksClients(r *spec.Route) bool {
-	rest := *r
-	rest.Clients = nil
-	rest.Listeners = nil
-	rest.RequireTenant = nil
-	rest.Respond = nil
-	return rest.RestrictsAccess()
 }

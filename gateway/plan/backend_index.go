@@ -28,6 +28,10 @@ const (
 	placeOfSet = "@ "
 	// placeOfReplacement has the id of a cluster that tenants have in place of the backend.
 	placeOfReplacement = "> "
+	// placeOfReplaced has the id of a cluster in whose place tenants have the backend.
+	placeOfReplaced = "< "
+	// placeOfMerged links the clusters for which one tenant has the same cluster. Each has the name of their set, and that has each.
+	placeOfMerged = "& "
 )
 
 // names yields the NAME of each entry that has one of the backends, and a PLACE that begins with one of places.
@@ -248,9 +252,7 @@ func (v *Result) backendEntries(key string) (entries []string) {
 		return nil
 	}
 	if v.Tenant != nil {
-		for shared, own := range xslices.ByKey(v.Tenant.Replacements) {
-			entries = append(entries, shared+" "+placeOfReplacement+IDOf(own))
-		}
+		return v.Tenant.backendEntries()
 	}
 	for _, r := range v.Routes() {
 		place := placeListing

@@ -210,7 +210,7 @@ func (c *writeCheck) generatedRouteFor(host string) *Route {
 			continue
 		}
 		mustKeep := r.Restricted || !c.grant.CoversPath(anyPath)
-		if mustKeep && !slices.Contains(rule.Hosts, host) && shareHosts(rule.Hosts, []string{host}) {
+		if mustKeep && !slices.Contains(rule.Hosts, host) && ShareHosts(rule.Hosts, []string{host}) {
 			return r
 		}
 	}

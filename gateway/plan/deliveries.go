@@ -175,7 +175,7 @@ func (ds Deliveries) written() (backends []string) {
 		for _, address := range d.Route.Spec.Backends {
 			backends = append(backends, Destination{Address: address}.Endpoint())
 		}
-		if d.Route.isReplaced { // the instances of the service with its id stand in for them
+		if d.Route.isReplaced || (d.ref != nil && d.ref.Named) { // a service or a cluster with its id may stand in for them
 			backends = append(backends, d.ID)
 		}
 	}
@@ -187,7 +187,7 @@ func (ds Deliveries) written() (backends []string) {
 func (ds Deliveries) Listed() []string {
 	backends := ds.written()
 	for _, d := range ds {
-		if !d.isToOwnBackends() {
+		if d.isNamed() {
 			backends = append(backends, d.Cluster.ListedEndpoints()...)
 		}
 	}

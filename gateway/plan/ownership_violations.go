@@ -50,6 +50,8 @@ type writeCheck struct {
 	names map[spec.NameKind]map[string][]string
 	// rules caches the result of foreignRules: the routing rules of other owners.
 	rules []foreignRule
+	// comparedTenants is set by tenantsProblem, whose result is the same for all keys of a write.
+	comparedTenants bool
 }
 
 // writtenKey is a key of the writer that a write sets or deletes.

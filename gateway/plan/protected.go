@@ -2,6 +2,8 @@ package plan
 
 import (
 	"cmp"
+	"net/url"
+	"path"
 	"slices"
 	"strings"
 
@@ -12,22 +14,11 @@ import (
 
 // This file says which routes protect their paths, and at which backends. Package selection applies that to requests.
 
-// HasCheck reports whether the route's own fields ask who the caller is. Filters such as httpsOnly and ipDenyList don't.
-func (r *Route) HasCheck() bool {
-	s := r.Spec
-	token := s.RequireAuth || (s.Auth != nil && !s.AllowAnonymous && cmp.Or(s.Auth.Mode, spec.ModeRequired) == spec.ModeRequired)
-	certificate := s.ClientCertificate != nil && cmp.Or(s.ClientCertificate.Mode, "required") == "required"
-	return token || certificate || checksCallers(s) || len(s.IPAllowList)+len(s.Clients)+len(s.Steps) > 0 || concernsAccess(r.parts().faults)
-}
-
 // NeedsToken reports whether the route refuses requests without a token, for whichever reason.
 func (r *Route) NeedsToken() bool { return r.Tokens != nil && r.Tokens.Mode == spec.ModeRequired }
 
 // StatesAccess reports whether an operator has said who may use the route: it has a check, or is public on purpose.
-func (r *Route) StatesAccess() bool {
-	isPublic := r.Spec.AllowAnonymous || (r.Spec.Auth != nil && r.Spec.Auth.Mode == spec.ModeOptional)
-	return r.Layer != LayerAnnounced && (isPublic || r.HasCheck())
-}
+func (r *Route) StatesAccess() bool { return r.IsPublic() || (r.HasCheck() && !r.isOnlyAnnounced()) }
 
 // Protects reports whether the route has a check, needs the token of the default provider, or is private. r may be nil.
 func (r *Route) Protects() bool {
@@ -36,6 +27,9 @@ func (r *Route) Protects() bool {
 
 // DecidesAccess reports whether the route protects its path, or makes it public.
 func (r *Route) DecidesAccess() bool { return r.Protects() || (r.StatesAccess() && r.Spec.IsEnabled()) }
+
+// HasTarget reports whether the route names backends or files, even if it is disabled or invalid.
+func (r *Route) HasTarget() bool { return r.Spec.Static != nil || r.BackendSet() != "" }
 
 // HasContent reports whether the route forwards requests or serves files. A redirect or a fixed response reveals nothing.
 func (r *Route) HasContent() bool {
@@ -90,6 +84,25 @@ func (r *Route) ForwardedPath() spec.Template {
 	return spec.Template{Segments: slices.Concat(spec.Path(s.PathPrefix).Template().Segments, kept)}
 }
 
+// Files returns a copy of the route whose ForwardedPath has the names of the files that it serves, or nil if it serves none.
+func (r *Route) Files() *Route {
+	files := cmp.Or(r.Spec.Static, r.Spec.StaticFirst)
+	if files == nil {
+		return nil
+	}
+	s := new(*r.Spec)
+	name := (&url.URL{Path: path.Join("/", files.Directory, files.File)}).EscapedPath()
+	if files.File != "" {
+		s.Path, s.PathRegex, s.PathRemovePrefix, s.PathPrefix = spec.Path(name), "", "", ""
+	} else {
+		s.PathRemovePrefix, s.PathPrefix = files.RemovedFrom(r.Spec), spec.Prefix(name)
+	}
+	s.Rewrite = nil
+	view := new(*r)
+	view.Spec = s
+	return view
+}
+
 // FoldedRule returns a rule with the route's hosts and conditions that is matched against paths in lower case. With atBackend, it has
 // the paths that the backend receives. If the route protects its path, the rule includes the paths below it, and holds on all
 // listeners, for all clients and at all times.
@@ -132,5 +145,5 @@ func (r *Route) TrustedHeaders() (names []string) {
 // ProtectsWhileDisabled reports whether the result has a disabled route that keeps its paths closed. v may be nil.
 func (v *Result) ProtectsWhileDisabled() bool {
 	r := v.OperatorsRoute()
-	return r.Protects() && r == v.Disabled && (!r.RespondsItself() || r.Spec.Static != nil)
+	return r.Protects() && r == v.Disabled && r.HasTarget()
 }

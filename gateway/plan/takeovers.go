@@ -240,15 +240,15 @@ func (c *writeCheck) writtenRouteOf(r *Route) writtenRoute {
 	start := literalPrefixOf(now.rule)
 	for _, other := range c.foreignRules() {
 		sharePaths := strings.HasPrefix(start, other.start) || strings.HasPrefix(other.start, start)
-		if sharePaths && shareHosts(now.rule.Hosts, other.Hosts) {
+		if sharePaths && ShareHosts(now.rule.Hosts, other.Hosts) {
 			now.rivals = append(now.rivals, other.Rule)
 		}
 	}
 	return now
 }
 
-// shareHosts reports whether some host matches both lists. An empty list matches all.
-func shareHosts(a, b []string) bool {
+// ShareHosts reports whether some host matches both lists. An empty list matches all.
+func ShareHosts(a, b []string) bool {
 	for _, x := range a {
 		for _, y := range b {
 			if x == y || within(spec.Host(x), spec.Host(y)) || within(spec.Host(y), spec.Host(x)) {

@@ -17,7 +17,7 @@ import (
 //
 //   - the route's fields requireAuth, allowAnonymous and auth;
 //   - the instances of the route's clusters, if they announce that they require a token;
-//   - the mode of the default provider in gateway/config/auth, unless the route has credentials or forwardAuth.
+//   - the mode of the default provider in gateway/config/auth, unless the route has credentials or forwardAuth, or is for ACME.
 
 // tokenSettings returns the token rule that the route's fields define. set is false if they define none. An announced route can
 // require a token, but its allowAnonymous defines no rule, because a service can't decide that it needs no token.
@@ -98,15 +98,9 @@ func (p *planner) provider(name string) (string, string) {
 func (p *planner) setTokens(r *Route, clusters ...*Cluster) (problem string) {
 	rule, set := r.tokenSettings()
 	if !set {
-		rule = jwtauth.Rule{Mode: spec.ModeOff}
-		for _, c := range clusters {
-			if c.guarded && c.SideOf(r) == nil {
-				rule.Mode = spec.ModeRequired
-				rule.Claims = append(rule.Claims, c.claims...)
-			}
-		}
+		rule = r.requiredBy(clusters)
 	}
-	usesDefault := !set && rule.Mode == spec.ModeOff && !checksCallers(r.Spec)
+	usesDefault := !set && rule.Mode == spec.ModeOff && !checksCallers(r.Spec) && !r.servesChallenges()
 	if usesDefault {
 		if p.Settings.authUnclear {
 			return "it may need a token, but gateway/config/auth is not valid"
@@ -120,6 +114,18 @@ func (p *planner) setTokens(r *Route, clusters ...*Cluster) (problem string) {
 	rule.Provider, problem = p.provider(rule.Provider)
 	r.Tokens = new(rule)
 	return problem
+}
+
+// requiredBy returns the rule that the instances of the route's clusters announce, without a provider.
+func (r *Route) requiredBy(clusters []*Cluster) jwtauth.Rule {
+	rule := jwtauth.Rule{Mode: spec.ModeOff}
+	for _, c := range clusters {
+		if c.guarded && c.SideOf(r) == nil {
+			rule.Mode = spec.ModeRequired
+			rule.Claims = append(rule.Claims, c.claims...)
+		}
+	}
+	return rule
 }
 
 // checksCallers reports whether a route identifies callers without tokens. The provider's mode doesn't apply to it.

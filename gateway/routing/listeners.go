@@ -127,8 +127,8 @@ func (c *candidate) standsInFor(reserving *candidate, listener spec.ListenerName
 // Lifts reports whether r may lift the reservation of the rule private for some listener, host and path for which none of the existing
 // rules has lifted it already.
 func (r *Rule) Lifts(private *Rule, existing []*Rule) bool {
-	// sharesPath is last, because it may compile two regular expressions.
-	if !private.reserves() || !r.liftsBeside(private, nil) || !r.sharesPath(private) {
+	// SharesPath is last, because it may compile two regular expressions.
+	if !private.reserves() || !r.liftsBeside(private, nil) || !r.SharesPath(private) {
 		return false
 	}
 	var covering []*candidate

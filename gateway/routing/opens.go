@@ -67,8 +67,8 @@ func (r *Rule) Outline() spec.Template {
 	return t
 }
 
-// sharesPath reports whether some path may match both rules. For regular expressions, it is more exact than their outlines.
-func (r *Rule) sharesPath(other *Rule) bool {
+// SharesPath reports whether some path may match both rules. For regular expressions, it is more exact than their outlines.
+func (r *Rule) SharesPath(other *Rule) bool {
 	if !r.Outline().Overlaps(other.Outline()) {
 		return false
 	}

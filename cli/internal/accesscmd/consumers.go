@@ -130,6 +130,22 @@ func setScope(s *command.Session, consumer *spec.Consumer) {
 	consumer.Tenant = cmp.Or(spec.ConsumerTenant(s.String("tenant")), consumer.Tenant)
 }
 
+// checkScopeOfNew returns an error unless the flags say what a new consumer may use. Otherwise its key would also open the routes and
+// tenants that are added later.
+func checkScopeOfNew(s *command.Session, needsTenant bool) error {
+	var missing []string
+	if len(s.StringSlice("route")) == 0 {
+		missing = append(missing, "--route ID, or --route '*' for all routes, also later ones")
+	}
+	if needsTenant && s.String("tenant") == "" {
+		missing = append(missing, "--tenant ID, or --tenant '*' for all tenants")
+	}
+	if missing == nil {
+		return nil
+	}
+	return command.UsageError("consumer %q is new, so it needs %s", s.Arg(), strings.Join(missing, "; and "))
+}
+
 // readPassword reads a password from a file, or from the standard input if name is empty. A line break at the end is
 // not part of the password.
 func readPassword(s *command.Session, name string) (password []byte, err error) {
@@ -171,8 +187,8 @@ func changeConsumer(s *command.Session, change func(*spec.Consumer)) (w api.Writ
 	err = s.Fetch(read, &now)
 	switch {
 	case command.IsNotFound(err):
-		if command.AsFailure(err).NeedsTenant && s.String("tenant") == "" {
-			return w, command.UsageError("consumer %q is new, so it needs --tenant ID, or --tenant '*' for all tenants", s.Arg())
+		if err := checkScopeOfNew(s, command.AsFailure(err).NeedsTenant); err != nil {
+			return w, err
 		}
 		r.Header.Set("If-None-Match", "*")
 	case err != nil:

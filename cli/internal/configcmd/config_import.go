@@ -83,21 +83,15 @@ func importFiles(convert func([]spec.Input) (*importer.Result, error), inputs []
 
 // ImportedFile returns the file for a conversion, as YAML and parsed.
 //
-// Open routes inside protected ones get allowAnonymous, because they inherit nothing in other gateways. stricter has a notice for each
-// route that still inherits: that field would not help a broader route, or would open more than the source has.
+// In other gateways, a route inherits nothing, so it gets an exception where a path is protected here. stricter has a notice for each
+// route that still inherits.
 func ImportedFile(result *importer.Result) (text []byte, file *spec.File, stricter []spec.Fault, err error) {
 	if text, file, err = renderImported(result); err != nil {
 		return nil, nil, nil, err
 	}
-	inherited, marked := gateway.InheritedInFile(file), false
-	for _, each := range inherited {
-		if each.Inside {
-			r := file.Routes[plan.IDOf(each.Key)]
-			r.AllowAnonymous, marked = true, true
-			result.Values[each.Key] = spec.Encode(r)
-		}
-	}
-	if marked {
+	inherited := gateway.InheritedInFile(file)
+	if len(inherited) > 0 {
+		addExceptions(result.Values, file, inherited)
 		if text, file, err = renderImported(result); err != nil {
 			return nil, nil, nil, err
 		}
@@ -105,7 +99,9 @@ func ImportedFile(result *importer.Result) (text []byte, file *spec.File, strict
 	}
 	for _, each := range inherited {
 		each.Problem = "is stricter than its source: " + each.Problem
-		stricter = append(stricter, each.Fault)
+		if len(stricter) == 0 || stricter[len(stricter)-1].Key != each.Key {
+			stricter = append(stricter, each.Fault)
+		}
 	}
 	return text, file, stricter, nil
 }

@@ -124,7 +124,7 @@ func writeExplanation(w io.Writer, e gateway.Explanation, style command.Style) e
 	b.Table(nearTable(e.Near))
 	if e.Forward != nil {
 		b.WriteByte('\n')
-		writeForward(&b, *e.Forward)
+		writeForward(&b, *e.Forward, e.Status != 0)
 	}
 	_, err := b.WriteTo(w)
 	return err
@@ -219,9 +219,9 @@ func nearTable(routes []gateway.NearRoute) command.Table {
 }
 
 // writeForward prints the request as a backend would receive it, the settings of its cluster, and the destinations.
-func writeForward(b *command.Text, f upstream.Forward) {
+func writeForward(b *command.Text, f upstream.Forward, isRefused bool) {
 	var facts command.Table
-	facts.Add("forwarded", f.Method+" "+f.Target)
+	facts.Add(cmp.Or(command.When(isRefused, "if accepted"), "forwarded"), f.Method+" "+f.Target)
 	facts.Add("host", cmp.Or(f.Host, "-"))
 	for i, field := range f.Fields {
 		facts.Add(command.When(i == 0, "fields"), field)

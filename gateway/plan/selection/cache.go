@@ -16,7 +16,7 @@ type Cache struct {
 	moreOpen  sync.Map // from [2]*plan.Route to bool
 	evades    sync.Map // from [2]Decision to bool
 
-	exposures  sync.Map // from exposureKey to *exposure
+	exposures  sync.Map // from *plan.Route to *exposure
 	guardLists sync.Map // from guardList to *guardList
 
 	findHosts sync.Once
@@ -35,16 +35,17 @@ func (t *Table) Effective(d Decision) *plan.Route {
 	if known, ok := t.Cache.effective.Load(d); ok {
 		return known.(*plan.Route)
 	}
-	r := d.Route
+	own := t.Plan.Serving(d.Route, d.Overruled)
+	r := own
 	// Only the first standby adds its access rules and its prefix. A request that can't reach it moves on to those that fit them.
 	for i, s := range t.Plan.Resolve(d.Route.Cluster).Standbys() {
 		fits := s.IsCoveredBy(r) && s.HasPrefixOf(r)
-		if d.Standbys&(1<<i) != 0 && (r == d.Route || fits) {
+		if d.Standbys&(1<<i) != 0 && (r == own || fits) {
 			r = t.Plan.WithStandby(r, s)
 		}
 	}
-	for guard := range d.Guards() {
-		r = r.WithRestrictionsOf(guard)
+	for guard, overruled := range d.GuardsWithKinds() {
+		r = r.WithRestrictionsOf(guard.Without(overruled))
 	}
 	if d.Quota != nil {
 		r = r.WithQuotasOf(d.Quota)

@@ -47,19 +47,26 @@ type Decision struct {
 	Closed   Closure
 	// Withholds is set if the headers that Table.Withheld returns must be removed.
 	Withholds bool
+	// Overruled has the kinds of the checks of Route that don't apply, because guards with deeper paths replace them. guardOverruled
+	// is the same for Guard.
+	Overruled, guardOverruled plan.Kinds
 }
 
 // DecisionKey identifies a Decision in a map. It has no padding, so the runtime hashes it as one block and not field by field.
 type DecisionKey struct {
-	route, guard, quota *plan.Route
-	further             *guardList
-	standbys            uint64
-	closed, withholds   uint32
+	route, guard, quota       *plan.Route
+	further                   *guardList
+	standbys                  uint64
+	closed, withholds         uint16
+	overruled, guardOverruled uint16
 }
 
 // Key returns a value that is equal for equal decisions.
 func (d Decision) Key() DecisionKey {
-	key := DecisionKey{route: d.Route, guard: d.Guard, quota: d.Quota, further: d.further, standbys: d.Standbys, closed: uint32(d.Closed)}
+	key := DecisionKey{
+		route: d.Route, guard: d.Guard, quota: d.Quota, further: d.further, standbys: d.Standbys,
+		closed: uint16(d.Closed), overruled: uint16(d.Overruled), guardOverruled: uint16(d.guardOverruled),
+	}
 	if d.Withholds {
 		key.withholds = 1
 	}
@@ -67,7 +74,9 @@ func (d Decision) Key() DecisionKey {
 }
 
 // IsPlain reports whether Route serves the request just as it is written.
-func (d Decision) IsPlain() bool { return d == Decision{Route: d.Route} }
+func (d Decision) IsPlain() bool {
+	return d.Guard == nil && d.Quota == nil && d.Standbys == 0 && d.Closed == Open && !d.Withholds // the other fields need a Guard
+}
 
 // Result is a Decision with its reasons.
 type Result struct {
@@ -131,8 +140,10 @@ func (t *Table) decideAsSpelled(q *routing.Request, m routing.Match) (r Result) 
 
 		// 10. A protected path stays protected.
 		if t.Protections.Any() && r.Err == nil && r.Closed == Open {
-			if e := t.exposureOf(r.Rule); e != t.Protections.unexposed {
-				t.protect(q, &r, e)
+			e := t.exposureOf(r.Rule)
+			r.Withholds = e.withholds
+			if e.meetsGuards {
+				t.protect(q, &r, e, true)
 			}
 		}
 
@@ -143,7 +154,7 @@ func (t *Table) decideAsSpelled(q *routing.Request, m routing.Match) (r Result) 
 		}
 		r.replace(service, Decision{Route: RouteOf(service)})
 	}
-	if r.Err != nil {
+	if r.Err != nil || r.Closed == Protected {
 		return r
 	}
 

@@ -3,6 +3,7 @@ package selection
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"grapevine/gateway/plan"
@@ -13,39 +14,36 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// Hosts says on which hosts of a route the guards of other hosts count.
-type Hosts uint8
-
-const (
-	// OwnHosts means that they don't count.
-	OwnHosts Hosts = iota
-	// UnnamedHosts are the hosts that no operator has named: all for a route without hosts, and those that a service announces.
-	// Requests are served like that.
-	UnnamedHosts
-	// AllHosts includes the hosts about which an operator has to decide.
-	AllHosts
-)
-
 // exposure says which guards the requests of a route can meet. It is found at the route's first request, and holds until the
 // Protections change. So a route that can meet no guard pays one comparison for each request.
 type exposure struct {
 	version *exposure // Protections.unexposed of the index from which it was made
 	access
-	hosts  Hosts
 	groups []string // the sorted ids of the groups at its backends
 
-	// These are the tries that its requests have to search. asSent is nil or Protections.sent.
-	asSent           *routing.Trie
-	onHosts, anyHost []*routing.Trie
-	// around maps a rule of anyHost to a guard of that shape which is not deeper than the route, and has one of the route's hosts.
-	around map[*routing.Rule]*protection
+	meetsGuards bool          // its requests have to search asSent and the tries of the targets
+	readsPath   bool          // one of these searches is for the path that the client sends
+	changesAny  bool          // one is for another path
+	asSent      *routing.Trie // nil or Protections.sent
+	targets     []target
 
-	withheld []string // see Table.Withheld
+	withholds bool // see Table.Withheld
+}
 
-	// The backend receives prefix, followed by the path without its first segments. rewrite replaces both.
+// target is where a route sends its requests: its backends, or its files.
+type target struct {
+	route       *plan.Route // the route, or the result of its method Files
+	groups      []string
+	tries       []*routing.Trie
+	depth       int // of the route's path, as the target receives it
+	changesPath bool
+	isFiles     bool
+
+	// The target receives prefix, followed by the path without its first segments. rewrite replaces both.
 	prefix  []byte
 	removed int
 	rewrite *action.Target
+	sent    int // the depth of the route's path, as clients send it
 }
 
 // Memo keeps the exposure of a route from one table to the next. The zero value is ready for concurrent use.
@@ -56,220 +54,212 @@ func (t *Table) exposureOf(rule *routing.Rule) *exposure {
 	memo := rule.Value.(Entry).Memo()
 	e := memo.exposure.Load()
 	if e == nil || e.version != t.Protections.unexposed {
-		e = t.cachedExposure(RouteOf(rule), UnnamedHosts)
+		e = t.cachedExposure(RouteOf(rule))
 		memo.exposure.Store(e)
 	}
 	return e
 }
 
-// exposureKey identifies an exposure in the Cache.
-type exposureKey struct {
-	route *plan.Route
-	hosts Hosts
-}
-
-// cachedExposure returns the exposure of a route.
-func (t *Table) cachedExposure(r *plan.Route, hosts Hosts) *exposure {
-	key := exposureKey{r, hosts}
-	known, ok := t.Cache.exposures.Load(key)
+// cachedExposure returns the exposure of a route. The Memo alone is not enough, because a review alternates between two tables.
+func (t *Table) cachedExposure(r *plan.Route) *exposure {
+	known, ok := t.Cache.exposures.Load(r)
 	if !ok {
-		known, _ = t.Cache.exposures.LoadOrStore(key, t.newExposure(r, hosts))
+		known, _ = t.Cache.exposures.LoadOrStore(r, t.newExposure(r))
 	}
 	return known.(*exposure)
 }
 
 // describe returns an exposure without the results of searches. p is the plan of r.
-func (t *Table) describe(p *plan.Plan, r *plan.Route, hosts Hosts) *exposure {
-	e := &exposure{version: t.Protections.unexposed, access: accessOf(r), hosts: hosts, groups: t.groupsAt(p.Deliveries(r, plan.Direct).Reached())}
-	e.states = e.states && !r.Spec.InheritAccess
+func (t *Table) describe(p *plan.Plan, r *plan.Route) *exposure {
+	e := &exposure{version: t.Protections.unexposed, access: accessOf(r), groups: t.groupsOf(p, r)}
+	if len(e.groups) > 0 {
+		e.targets = append(e.targets, newTarget(r, e.groups, e.sent))
+	}
+	if files := r.Files(); files != nil && files.ChangesPath() && t.Protections.groups.Get(filesGroup) != nil {
+		to := newTarget(files, []string{filesGroup}, e.sent)
+		to.isFiles = true
+		e.targets = append(e.targets, to)
+	}
 	return e
 }
 
-func (t *Table) newExposure(r *plan.Route, hosts Hosts) *exposure {
-	x := t.Protections
-	if !r.HasContent() {
-		return x.unexposed
-	}
-	e := t.describe(t.Plan, r, hosts)
-	e.findWithheld(x)
-	if e.meetsOtherHosts() {
-		e.findGuardsOfOtherHosts(x)
-	}
-	e.findRivals(x)
-	if !e.meetsGuards() && len(e.withheld) == 0 {
-		return x.unexposed
-	}
+func newTarget(r *plan.Route, groups []string, sent int) target {
 	s := r.Spec
-	e.removed = len(s.PathRemovePrefix.Template().Segments)
+	to := target{route: r, groups: groups, depth: forwardedDepth(r, sent), changesPath: r.ChangesPath(), sent: sent}
+	to.removed = len(s.PathRemovePrefix.Template().Segments)
 	if prefix, err := routing.Canonical([]byte(s.PathPrefix)); err == nil {
-		e.prefix = routing.AppendLowerCase(nil, bytes.TrimSuffix(prefix.Canonical, []byte("/")))
+		to.prefix = routing.AppendLowerCase(nil, bytes.TrimSuffix(prefix.Canonical, []byte("/")))
 	}
 	if s.Rewrite != nil {
-		e.rewrite = action.NewTarget(&spec.Route{Rewrite: s.Rewrite, CaseInsensitive: s.CaseInsensitive, PathPolicy: s.PathPolicy})
+		to.rewrite = action.NewTarget(&spec.Route{Rewrite: s.Rewrite, CaseInsensitive: s.CaseInsensitive, PathPolicy: s.PathPolicy})
+	}
+	return to
+}
+
+func (t *Table) newExposure(r *plan.Route) *exposure {
+	if !r.HasContent() {
+		return t.Protections.unexposed
+	}
+	e := t.describe(t.Plan, r)
+	own := r.TrustedHeaders()
+	e.withholds = slices.ContainsFunc(t.trustedAround(e), func(header string) bool { return !slices.Contains(own, header) })
+	t.findTries(e)
+	if !e.meetsGuards && !e.withholds && len(e.groups) == 0 {
+		return t.Protections.unexposed
 	}
 	return e
-}
-
-func (e *exposure) meetsGuards() bool { return e.asSent != nil || e.onHosts != nil || e.anyHost != nil }
-
-// findWithheld sets e.withheld. Only trusted clients reach a private route, so it may pass such headers on.
-func (e *exposure) findWithheld(x *Protections) {
-	if e.private {
-		return
-	}
-	own := e.route.TrustedHeaders()
-	for _, id := range e.groups {
-		for header := range x.groups.Get(id).headers.Under("") {
-			if !slices.Contains(own, header) {
-				e.withheld = append(e.withheld, header)
-			}
-		}
-	}
-}
-
-// meetsOtherHosts reports whether the guards of other hosts may close the route's requests. They keep only strangers out.
-func (e *exposure) meetsOtherHosts() bool {
-	r := e.route
-	if e.hosts == OwnHosts || e.checks || e.private || r.NeedsToken() {
-		return false
-	}
-	return len(r.Spec.Hosts) == 0 || r.Layer == plan.LayerAnnounced || (e.hosts == AllHosts && !r.StatesAccess())
 }
 
 // Search describes some routes that may decide about the access to another one. They are the rules of Trie that overlap Rule, and
 // for which Counts returns true.
 type Search struct {
-	Trie   *routing.Trie
-	Rule   *routing.Rule
-	Counts func(*routing.Rule) bool
+	Trie *routing.Trie
+	Rule *routing.Rule
+	t    *Table
+	e    *exposure
+	to   *target // nil for the paths that clients send
+}
+
+// Counts reports whether a rule of the trie belongs to such a route.
+func (s Search) Counts(rule *routing.Rule) bool {
+	p := protectionOf(rule)
+	if s.to == nil {
+		return s.e.countsAsSent(p) && (p.public || !s.e.settles(p, p.sent-s.e.sent)) && s.t.mayBind(p, s.e)
+	}
+	isDepthKnown := s.to.rewrite == nil
+	return s.e.countsAt(s.to, p) && (p.public || !isDepthKnown || !s.e.settles(p, p.forwarded-s.to.depth))
 }
 
 // Around returns the searches for the routes that may protect paths of r, or make them public. p is the plan of r.
-func (t *Table) Around(p *plan.Plan, r *plan.Route, hosts Hosts) []Search {
-	x := t.Protections
-	if x == nil || x.routes.Len() == 0 {
+func (t *Table) Around(p *plan.Plan, r *plan.Route) []Search {
+	if t.Protections == nil || t.Protections.routes.Len() == 0 {
 		return nil
 	}
-	e := t.describe(p, r, hosts)
-	searches := e.searchesOnOwnHosts(x)
-	if e.meetsOtherHosts() {
-		for _, id := range e.groups {
-			searches = append(searches, Search{x.groups.Get(id).anyHost, r.FoldedRule(true), e.countsAtBackend})
+	return t.searches(t.describe(p, r))
+}
+
+func (t *Table) searches(e *exposure) []Search {
+	searches := []Search{{t.Protections.sent, e.route.FoldedRule(false), t, e, nil}}
+	for i := range e.targets {
+		to := &e.targets[i]
+		rule := to.route.FoldedRule(true)
+		for _, id := range to.groups {
+			searches = append(searches, Search{t.Protections.groups.Get(id).rules, rule, t, e, to})
 		}
 	}
 	return searches
 }
 
-func (e *exposure) searchesOnOwnHosts(x *Protections) []Search {
-	searches := []Search{{x.sent, e.route.FoldedRule(false), e.countsAsSent}}
-	for _, id := range e.groups {
-		searches = append(searches, Search{x.groups.Get(id).onHosts, e.route.FoldedRule(true), e.countsAtBackend})
-	}
-	return searches
-}
-
-func (e *exposure) countsAsSent(rule *routing.Rule) bool {
-	p := rule.Value.(*protection)
-	return p.route.Key != e.route.Key && (e.isInside(p) || e.sharesWhole(p)) && !e.isExemptFrom(p, p.sent-e.sent)
-}
-
-func (e *exposure) countsAtBackend(rule *routing.Rule) bool {
-	p := rule.Value.(*protection)
-	return p.route.Key != e.route.Key && !e.isExemptFrom(p, p.forwarded-e.forwarded)
-}
-
-// findRivals sets e.asSent and e.onHosts, if any guard may bind the route. It needs e.anyHost, because a public route also
-// exempts from the guards of other hosts.
-func (e *exposure) findRivals(x *Protections) {
-	isGuarded := e.anyHost != nil
-	for _, search := range e.searchesOnOwnHosts(x) {
+// findTries sets the tries that the route's requests have to search, if any guard may bind it.
+func (t *Table) findTries(e *exposure) {
+	for _, search := range t.searches(e) {
 		found := false
 		search.Trie.VisitNear(search.Rule, func(rule *routing.Rule) (stop bool) {
 			if search.Counts(rule) {
 				found = true
-				isGuarded = isGuarded || rule.Value.(*protection).guards
+				e.meetsGuards = e.meetsGuards || protectionOf(rule).guards
 			}
-			return found && isGuarded
+			return found && e.meetsGuards
 		})
-		if found && search.Trie == x.sent {
-			e.asSent = x.sent
+		if found && search.to == nil {
+			e.asSent = search.Trie
 		} else if found {
-			e.onHosts = append(e.onHosts, search.Trie)
+			search.to.tries = append(search.to.tries, search.Trie)
 		}
 	}
-	if !isGuarded {
-		e.asSent, e.onHosts = nil, nil
-	}
+	e.targets = slices.DeleteFunc(e.targets, func(to target) bool { return to.tries == nil })
+	e.changesAny = slices.ContainsFunc(e.targets, func(to target) bool { return to.changesPath })
+	e.readsPath = e.asSent != nil || slices.ContainsFunc(e.targets, func(to target) bool { return !to.changesPath })
 }
 
-// findGuardsOfOtherHosts sets e.anyHost and e.around.
-func (e *exposure) findGuardsOfOtherHosts(x *Protections) {
-	e.around = map[*routing.Rule]*protection{}
-	own := e.route.FoldedRule(true)
-	for _, id := range e.groups {
-		g, binds := x.groups.Get(id), false
-		g.anyHost.VisitNear(own, func(rule *routing.Rule) (stop bool) {
-			p := rule.Value.(*protection)
-			switch {
-			case !e.countsAtBackend(rule): // the route's own protection, or one to which it is an exception
-			case p.forwarded > e.forwarded && e.route.Spec.Rewrite == nil:
-				binds = true
-			default:
-				e.around[rule] = e.guardOfOwnHost(g, p.shape)
-				binds = binds || p.forwarded > e.forwarded || e.around[rule] != nil
-			}
-			return false
-		})
-		if binds {
-			e.anyHost = append(e.anyHost, g.anyHost)
-		}
-	}
+// counts is false for the route itself, and for a route to which it is an exception wherever their paths are.
+func (e *exposure) counts(p *protection) bool {
+	comesFirst := e.states && !e.inherits && e.rule.Order < p.rule.Order
+	isItself := p.route == e.route || (p.announced && p.route.Key == e.route.Key) // a service may have several routes
+	return !comesFirst && !isItself && !(p.byDefault() && e.route.NeedsToken())
 }
 
-// guardOfOwnHost returns a guard of a shape that has a host which the route serves too, or nil.
-func (e *exposure) guardOfOwnHost(g *group, shape string) *protection {
-	own := spec.Grant{Hosts: e.route.Spec.Hosts}
-	for _, p := range g.hosted.Under(shape + " ") {
-		if len(own.Hosts) == 0 || slices.ContainsFunc(p.route.Spec.Hosts, func(host spec.Host) bool { return own.CoversHosts(host) }) {
-			return p
-		}
-	}
-	return nil
+// countsAt is like counts for a route at the same target. Of files, only those in a directory below the route's own are protected.
+func (e *exposure) countsAt(to *target, p *protection) bool {
+	return e.counts(p) && (!to.isFiles || p.forwarded > to.depth)
 }
 
-// isExemptFrom reports whether the route is an exception to p. narrower is how much deeper the path of p is.
-func (e *exposure) isExemptFrom(p *protection, narrower int) bool {
-	if p.byDefault && e.route.NeedsToken() {
+// countsAsSent is like counts for a route that has the same path as clients send it. The serving route must be inside it, or have
+// its backend, and a refusal counts for all. It leaves out the routes that the search at the backend finds with the same path.
+func (e *exposure) countsAsSent(p *protection) bool {
+	if e.hasGroup(p.group) {
+		return (p.onHosts == nil || p.changesPath || e.changesPath) && e.counts(p)
+	}
+	return (e.isInside(p) || p.refuses) && e.counts(p)
+}
+
+// settles reports whether the route's own fields leave nothing of p to apply, on any host. narrower is how much deeper the path of p is.
+func (e *exposure) settles(p *protection, narrower int) bool {
+	hosts := e.rule.Hosts
+	namesHosts := len(hosts) > 0 && !slices.ContainsFunc(hosts, func(host string) bool { return strings.HasPrefix(host, "*") })
+	isAsExact := namesHosts || len(p.rule.Hosts) == 0 || slices.Equal(hosts, p.rule.Hosts)
+	return e.states && !e.inherits && narrower <= 0 && isAsExact && (e.public || p.demands&^e.kinds == 0)
+}
+
+// isInside reports whether the route's path is at least as deep as that of p. Their backends don't matter then. A service chooses its
+// own path, so it is inside every configured route whose requests it gets, and encloses no route that an operator has put there.
+func (e *exposure) isInside(p *protection) bool {
+	if p.announced {
+		return p.sent <= e.sent && e.inherits
+	}
+	return p.sent <= e.sent || e.announced
+}
+
+// isLiftedBy reports whether the public route p is an exception for this one: it sends the same requests to the same backend, or this
+// one is a service.
+func (e *exposure) isLiftedBy(p *protection, shares bool) bool {
+	return e.announced || (shares && (e.isInside(p) || !(p.changesPath || e.changesPath)))
+}
+
+// mayLeave reports whether p, which has another backend, may leave the route's requests alone because they are those of a site.
+func (e *exposure) mayLeave(p *protection) bool {
+	return len(p.rule.Hosts) == 0 && len(e.rule.Hosts) > 0 && !p.refuses
+}
+
+// maxSiteRoutes is how many routes mayBind compares. Beyond that, each request decides.
+const maxSiteRoutes = 64
+
+// mayBind returns false if Table.isOtherSite would return true for p and all requests of a route.
+func (t *Table) mayBind(p *protection, e *exposure) (may bool) {
+	if e.announced || e.hasGroup(p.group) || !e.mayLeave(p) {
 		return true
 	}
-	return e.states && (narrower <= 0 || e.rule.Order < p.rule.Order)
+	compared := 0
+	t.Served.VisitNear(e.rule, func(rule *routing.Rule) (stop bool) {
+		if isOfSite(rule) && p.group != "" {
+			compared++
+			may = compared > maxSiteRoutes || slices.Contains(t.groupsOf(t.Plan, RouteOf(rule)), p.group)
+		}
+		return may
+	})
+	return may
 }
 
-// isInside reports whether p names a path, and the route's path is at least as deep. Their backends don't matter then. A service with
-// settings chooses its own path, so it encloses no route that an operator has put there.
-func (e *exposure) isInside(p *protection) bool {
-	return p.sent > 0 && p.sent <= e.sent && (p.route.Layer != plan.LayerAnnounced || e.route.InheritsAccess())
+func (e *exposure) hasGroup(id string) bool {
+	_, has := slices.BinarySearch(e.groups, id)
+	return has
 }
 
-// sharesWhole reports whether p has one of the route's backends, but names no path of it, as a catch-all does. It then binds only the
-// requests that it matches itself.
-func (e *exposure) sharesWhole(p *protection) bool {
-	_, shares := slices.BinarySearch(e.groups, p.group)
-	return shares && p.onHosts == nil
-}
-
-// appendForwarded appends the path that the backend receives, in lower case, and returns the depth of the route's path there.
-func (e *exposure) appendForwarded(dst, path []byte) (_ []byte, depth int) {
-	if e.rewrite == nil {
-		dst = append(dst, e.prefix...)
-		return routing.AppendLowerCase(dst, httpsyntax.CutSegments(path, e.removed)), e.forwarded
+// appendForwarded appends the path that the target receives, in lower case, and returns the depth of the route's path there.
+func (to *target) appendForwarded(dst, path []byte) (_ []byte, depth int) {
+	if to.rewrite == nil {
+		kept := httpsyntax.CutSegments(path, to.removed)
+		if len(to.prefix)+len(kept) == 0 {
+			return append(dst, '/'), to.depth
+		}
+		return routing.AppendLowerCase(append(dst, to.prefix...), kept), to.depth
 	}
-	rewritten, err := e.rewrite.Apply(path, nil)
+	rewritten, err := to.rewrite.Apply(path, nil)
 	canonical, pathErr := routing.Canonical(rewritten)
 	if err != nil || pathErr != nil { // the route refuses the request
 		return routing.AppendLowerCase(dst, path), 0
 	}
-	chosen := countSegments(path) - e.sent // by the client
+	chosen := countSegments(path) - to.sent // by the client
 	return routing.AppendLowerCase(dst, canonical.Canonical), max(countSegments(canonical.Canonical)-chosen, 0)
 }
 
@@ -277,7 +267,30 @@ func countSegments(path []byte) int {
 	return bytes.Count(bytes.TrimSuffix(path, []byte("/")), []byte("/"))
 }
 
-// Withheld returns the headers that forwardAuth sets for the backends of r on other routes. Clients must not send them through r.
-func (t *Table) Withheld(r *plan.Route) []string {
-	return xslices.Distinct(slices.Clone(t.cachedExposure(r, UnnamedHosts).withheld))
+// trustedAround returns the headers that forwardAuth may set on requests for the backends of a route: that of the routes which have
+// these backends too, and of those around it. Only trusted clients reach a private route, so it may pass such headers on.
+func (t *Table) trustedAround(e *exposure) (headers []string) {
+	if e.private {
+		return nil
+	}
+	for _, id := range e.groups {
+		for header := range t.Protections.groups.Get(id).headers.Under("") {
+			headers = append(headers, header)
+		}
+	}
+	t.Protections.logins.VisitNear(e.route.FoldedRule(false), func(rule *routing.Rule) (stop bool) {
+		if p := protectionOf(rule); e.isInside(p) && t.mayBind(p, e) {
+			headers = append(headers, p.route.TrustedHeaders()...)
+		}
+		return false
+	})
+	return headers
+}
+
+// Withheld returns the headers that a client must not send with the requests of a decision. The backend trusts them, because
+// forwardAuth sets them on other requests.
+func (t *Table) Withheld(d Decision) []string {
+	headers := append(t.trustedAround(t.describe(t.Plan, d.Route)), d.Route.TrustedHeaders()...)
+	set := t.Effective(d).TrustedHeaders()
+	return xslices.Distinct(slices.DeleteFunc(headers, func(header string) bool { return slices.Contains(set, header) }))
 }

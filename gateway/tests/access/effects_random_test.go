@@ -36,6 +36,8 @@ var (
 	warningsExemptions exempt.Set
 
 	exemptPublicRoute     = warningsExemptions.Add("public route", "a route with allowAnonymous may be narrower than its guard")
+	exemptFixedResponse   = warningsExemptions.Add("fixed response", "a fixed response inside a guard reveals nothing, and reaches no backend")
+	exemptDefaultToken    = warningsExemptions.Add("default token", "a guard's check replaces the default provider's token, and a notice names both routes")
 	exemptMetRequirement  = warningsExemptions.Add("met requirement", "the route now checks the token that a requirement asks for")
 	exemptPublicHalf      = warningsExemptions.Add("public half", "a route with allowAnonymous for GET is no longer narrower than a guard that has lost POST")
 	exemptStrictFinding   = warningsExemptions.Add("strict finding", "with a requirement, allowAnonymous or a closed path, a strict finding replaces the warning")
@@ -103,10 +105,19 @@ func TestEveryHarmfulChangeHasAWarning(t *testing.T) {
 				for guard := range requests[i].decide(&change.RoutesBefore).Guards() { // a warning may name the route that protected the path
 					isOpened = isOpened && !hasFinding(guard.ID, "access", false)
 				}
+				losesQuota := old.status == 200 && !strings.Contains(now.quota, old.quota) && !warned(now.route, "quota")
+				hadGuard := requests[i].decide(&change.RoutesBefore).Guard != nil
+				if (isOpened || losesQuota) && exemptFixedResponse.If(strings.Contains(string(stored.Value), "respond") && (hadGuard || old.route != now.route)) {
+					continue
+				}
+				hasNotice := slices.ContainsFunc(found, func(f finding.Finding) bool {
+					return f.Code == "access_inherited" && f.Keys[0] == plan.RoutePrefix+now.route
+				})
+				isOpened = isOpened && !exemptDefaultToken.If(old.status == 401 && !hadGuard && old.route == now.route && hasNotice)
 				if isOpened && !exemptPublicRoute.If(isNarrow) && !exemptMetRequirement.If(meetsRequirement) && !exemptFirstAudience.If(hasNewAudience) {
 					rt.Fatalf("opened: %q was %+v and is %+v; findings: %+v", requests[i], old, now, found)
 				}
-				if old.status == 200 && !strings.Contains(now.quota, old.quota) && !warned(now.route, "quota") {
+				if losesQuota {
 					rt.Fatalf("left its quota: %q was %+v and is %+v; findings: %+v", requests[i], old, now, found)
 				}
 			}

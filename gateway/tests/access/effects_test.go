@@ -11,6 +11,7 @@ import (
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
 
@@ -56,6 +57,7 @@ func TestFindingsOfChanges(t *testing.T) {
 		office   = "requirements/q hosts: [a.test], ipAllowList: [10.0.0.0/8]"
 		public   = "new hosts: [a.test], ALL, TO, allowAnonymous: true\n"
 		port     = "staff ALL, TO, listeners: [http-8081]\n"
+		private  = "staff hosts: [a.test], ALL, TO, listeners: [internal]\n"
 		reduced  = "demands_reduced:new"
 		unserved = "requests_unserved:new"
 		bypass   = "restriction_bypassed:new"
@@ -68,7 +70,7 @@ func TestFindingsOfChanges(t *testing.T) {
 		"moved to requirement": {"new hosts: [a.test], ALL, TO, ipAllowList: [10.0.0.0/8]", site + office, ""},
 		"host leaves":          {site + office, "new hosts: [a.test, b.test], ALL, TO", reduced},
 		"backend leaves":       {"new ALL, KEY, TO\n" + required + ", ipAllowList: [10.0.0.1]", "new ALL, KEY, backends: ['http://127.0.0.1:3']", reduced},
-		"public second name":   {part + public, "new hosts: [a.test, b.test], ALL, TO, allowAnonymous: true", reduced},
+		"public second name":   {part + public, "new hosts: [a.test, b.test], ALL, TO, allowAnonymous: true", inherits},
 		"all are proxies":      {host, "config/headers trustedProxies: [0.0.0.0/0]", "demands_reduced:headers"},
 		"partly refused":       {site, required + ", exceptPaths: [/hooks/**]", unserved},
 		"deleted way in":       {part + site + required + ", paths: [/admin/**]", "staff", unserved + " route_removed:staff"},
@@ -102,7 +104,7 @@ func TestFindingsOfChanges(t *testing.T) {
 		"tenant's new address": {paused + "\n" + strings.Replace(copied, ":1'", ":4'", 1) + tenancy + tenant, copied, "maintenance_bypassed:t"},
 		"tenancy begins":       {paused + "\n" + copied + shared + tenant, "config/tenancy domain: a.test", "maintenance_bypassed:t"},
 		"known tenant":         {paused + "\n" + copied + tenancy + tenant, tenant + ", aliases: [u]", ""},
-		"second name":          {part + site, "new hosts: [a.test, b.test], ALL, TO", bypass},
+		"second name":          {part + site, "new hosts: [a.test, b.test], ALL, TO", inherits},
 		"covered paths":        {part + required + ", paths: [/admin/**]", "new ALL, TO", inherits},
 		"other covered paths":  {part + required + ", paths: [/admin/x/**]", "new ALL, TO", inherits},
 		"only observed":        {part + required + ", mode: observe", "new ALL, TO", inherits},
@@ -111,7 +113,7 @@ func TestFindingsOfChanges(t *testing.T) {
 		"always refused":       {host + required, "new ALL, cluster: c", "requirement_refuses:new"},
 		"later requirement":    {"new ALL, TO", required, "requirement_refuses:new"},
 		"later address":        {host + "new ALL, backends: ['http://127.0.0.1:3']\n" + required, "clusters/c destinations: {a: 'http://127.0.0.1:3'}", "requirement_refuses:new requirement_weakened:staff"},
-		"wider with a key":     {"staff hosts: [a.test], ADMIN, ipAllowList: [10.0.0.1], TO", "new hosts: [b.test], ALL, KEY, TO", bypass},
+		"wider with a key":     {"staff hosts: [a.test], ADMIN, ipAllowList: [10.0.0.1], TO", "new hosts: [b.test], ALL, KEY, TO", inherits},
 		"granted new route":    {host + ann, "new hosts: [b.test], ALL, KEY, TO\nconsumers/ann routes: [staff, new]", ""},
 		"granted old route":    {host + ann + "new path: /, KEY, TO", "consumers/ann routes: [staff, new]", "restriction_ended:ann"},
 		"whole rename":         {host + ann, "staff\nnew hosts: [a.test], ALL, KEY, TO\nconsumers/ann routes: [new]", ""},
@@ -120,7 +122,16 @@ func TestFindingsOfChanges(t *testing.T) {
 		"longer timeout":       {host, "new hosts: [a.test], path: /export, TO", inherits},
 		"public part":          {host, "new hosts: [a.test], path: /export, TO, allowAnonymous: true", ""},
 		"known bypass":         {host + "new path: /x, TO", "new path: /x, TO, timeout: 1s", ""},
-		"later guard":          {"new hosts: [a.test], path: /x, respond: {}", host, bypass},
+		"later guard":          {"new hosts: [a.test], path: /x, backends: ['http://127.0.0.1:3']", host, inherits},
+		"robots.txt":           {host, "new hosts: [a.test], path: /robots.txt, respond: {body: 'Disallow: /'}", ""},
+		"redirect inside":      {host, "new hosts: [a.test], path: /old, redirect: {to: /new}", ""},
+		"limit without hosts":  {"policies/p limit: 3\nsite hosts: [a.test], ALL, TO", "new path: /login, TO, limits: {rate: p}", "no_effect:new"},
+		"later site":           {"policies/p limit: 3\nnew path: /login, TO, limits: {rate: p}", "site hosts: [a.test], ALL, TO", "no_effect:new"},
+		"limit elsewhere":      {"policies/p limit: 3\nsite hosts: [a.test], ALL, TO", "new path: /login, backends: ['http://127.0.0.1:3'], limits: {rate: p}", ""},
+		"hook without hosts":   {host, "new path: /hook, TO, allowAnonymous: true", "no_effect:new"},
+		"needless exception":   {"site hosts: [a.test], ALL, TO", "new path: /hook, TO, allowAnonymous: true", ""},
+		"inside a private one": {private, "new hosts: [a.test], path: /api, backends: ['http://127.0.0.1:3']", "check_skipped:new"},
+		"published on purpose": {private, "new hosts: [a.test], path: /api, backends: ['http://127.0.0.1:3'], allowAnonymous: true", ""},
 		"expression":           {part, `new hosts: [a.test], pathRegex: '.*\.(js|css)', order: -1, TO`, inherits},
 		"other expression":     {part, `new hosts: [a.test], pathRegex: '/[a-z]+\.js', order: -1, TO`, ""},
 		"rewrite":              {part, `new path: "/v2/{**r}", rewrite: {regex: "^/v2/(.*)", to: "/$1"}, TO`, inherits},
@@ -139,7 +150,7 @@ func TestFindingsOfChanges(t *testing.T) {
 		"renamed in a hold":    {held, "old\nnew path: /a, cluster: blue", ""},
 		"advised for a hold":   {held, "clusters/blue destinations: {a: 'http://127.0.0.1:4'}", ""},
 		"left without a hold":  {strings.Replace(held, ", hold: 10s", "", 1), "old path: /a, cluster: green", ""},
-		"added prefix":         {part, "new hosts: [b.test], ALL, pathPrefix: /admin/users, TO", bypass},
+		"added prefix":         {part, "new hosts: [b.test], ALL, pathPrefix: /admin/users, TO", inherits},
 		"other method":         {"staff ADMIN, methods: [POST], KEY, TO", "new ALL, TO", bypass},
 		"reads and writes":     {"staff ALL, methods: [POST], KEY, TO", "new ALL, methods: [GET], TO", ""},
 		"capitals":             {site, "staff hosts: [a.test], ADMIN, KEY, TO", ""},
@@ -272,9 +283,9 @@ func TestRequirementIsWeakenedIfItLosesPaths(t *testing.T) {
 // A bypass names only one of several equal guards, which need not be the renamed one.
 func TestRenameOfOneOfSeveralBypassedGuards(t *testing.T) {
 	const (
-		guard = " hosts: [a.test], ADMIN, requireAuth: true, cluster: c\n"
+		guard = " hosts: [a.test], ADMIN, ipDenyList: [10.0.0.1], cluster: c\n"
 		keys  = "clusters/c destinations: {a: 'http://127.0.0.1:1'}\nstaff" + guard
-		side  = "side path: '/v2/{**r}', pathRemovePrefix: /v2, KEY, TO"
+		side  = "side path: '/v2/{**r}', pathRemovePrefix: /v2, TO"
 	)
 	for _, first := range []string{"stopped service", "route with its own backends"} {
 		t.Run(first, func(t *testing.T) {
@@ -282,10 +293,10 @@ func TestRenameOfOneOfSeveralBypassedGuards(t *testing.T) {
 			if first == "stopped service" {
 				gatewaytest.AnnounceTo(t, f).Announce("first/1", "/admin/{**r}", "http://127.0.0.1:1", "requireAuth", "true", "status", `"draining"`)
 			} else {
-				f.Txn(writesOf(t, "first hosts: [a.test], ADMIN, requireAuth: true, TO")...)
+				f.Txn(writesOf(t, "first hosts: [a.test], ADMIN, ipDenyList: [10.0.0.1], TO")...)
 			}
-			if found := reviewedWrite(f, writesOf(t, side)...); len(found) < 2 || found[0].Code != analysis.RestrictionBypassed || found[1].Severity != finding.Info {
-				t.Errorf("the bypass: got %+v, want one warning, and the checks that it gets on a.test", found)
+			if found := reviewedWrite(f, writesOf(t, side)...); len(found) == 0 || found[0].Code != analysis.RestrictionBypassed {
+				t.Errorf("the bypass: got %+v, want a warning", found)
 			}
 			if found := reviewedWrite(f, writesOf(t, "staff\nstaff2"+guard)...); len(found) > 0 {
 				t.Errorf("the rename: got %+v", found)
@@ -316,9 +327,7 @@ func TestReviewOfManySites(t *testing.T) {
 		t.Errorf("a new destination needs samples: %v", found.Notices())
 	}
 	opened := change("s9 hosts: [s9.test, www.s9.test], ALL, cluster: c")
-	if found := analysis.Review(opened); len(found) != 3 || len(found.Critical()) != 1 || found[0].Code != analysis.RestrictionBypassed {
-		t.Errorf("a second host: got %v, want a refusal, and a bypass for each kind of guard", found.Notices())
-	}
+	testutil.Contains(t, fmt.Sprint(analysis.Review(opened).Notices()), `add www.s9.test to the hosts of route "s9-admin"`, `add www.s9.test to the hosts of route "s9-api"`)
 	opened.Budget = 1
 	if found := analysis.Refusals(opened); len(found) != 1 || analysis.Name(found[0].Finding) != analysis.NotReviewed {
 		t.Errorf("without a budget: got %v, want a refusal as not reviewed", found.Notices())
@@ -337,15 +346,15 @@ func TestReviewOfManySites(t *testing.T) {
 	}
 }
 
-func TestFortyBypassesAreOneLine(t *testing.T) {
+func TestFortyClosedPathsAreAFewLines(t *testing.T) {
 	f, _ := gatewaytest.StartIssuer(t, "")
 	for i := range 40 {
 		f.Txn(writesOf(t, fmt.Sprintf("r%d hosts: [a.test], path: /%[1]d, KEY, TO", i))...)
 	}
 	earlier := f.Gateway.Table()
 	f.Txn(writesOf(t, "new hosts: [b.test], ALL, TO")...)
-	if report := analysis.Review(f.Gateway.Table().ChangeSince(earlier)); len(report) != 40 || len(report.Notices()) != 2 {
-		t.Errorf("got %d findings in the lines %v, want the refusal and one line", len(report), report.Notices())
+	if report := analysis.Review(f.Gateway.Table().ChangeSince(earlier)); len(report) != 5 || len(report.Notices()) != 5 {
+		t.Errorf("got %d findings in the lines %v, want five", len(report), report.Notices())
 	}
 }
 

@@ -312,7 +312,7 @@ func TestForwardAuthOfWebSockets(t *testing.T) {
 func TestForwardAuthBehindTheGateway(t *testing.T) {
 	auth := gatewaytest.StartAuthService(t)
 	f := gatewaytest.Start(t, "")
-	f.Put("gateway/routes/auth", gatewaytest.Route("/auth", auth.URL))
+	f.Put("gateway/routes/auth", gatewaytest.Forwarding(`"path":"/auth","allowAnonymous":true`, auth.URL))
 	f.Put("gateway/routes/shop", guarded("/{**rest}", gatewaytest.Backend(t, "b"), "http://"+f.Address+"/auth"))
 	f.Get("/shop", "Cookie: user=ann").Seen(t)
 	f.Put("gateway/routes/shop", guarded("/{**rest}", gatewaytest.Backend(t, "b"), "http://"+f.Address+"/check"))

@@ -132,7 +132,7 @@ func TestFindingsAboutInheritAccess(t *testing.T) {
 		"404 and complete":    {complete, notFoundAdmin, "status 403", false, false},
 		"reservation left":    {privateAdmin + "SHOP", complete, "has reserved", true, false},
 		"own quota left": {
-			"policies/p by: all, quota: {limit: 1}\nSHOP, limits: {rate: p}\nGUARD, KEY",
+			"policies/p by: all, quota: {limit: 1}\nSHOP, limits: {rate: p}\nadmin ADMIN, TO, KEY",
 			"shop hosts: [gateway.test], path: /other, cluster: shop, inheritAccess: true, limits: {rate: p}", "quota of policy p", true, false,
 		},
 		"path still closed": {privateAdmin + "no ADMIN, order: -1" + notFound + "SHOP", complete, "has reserved", false, false},

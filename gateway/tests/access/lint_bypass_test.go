@@ -1,8 +1,8 @@
 package access_test
 
 import (
-	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"grapevine/gateway/gatewaytest"
@@ -14,38 +14,35 @@ func TestLintOfBypasses(t *testing.T) {
 	const (
 		key, to   = `"credentials":{"apiKey":{}},`, `"backends":["http://10.0.0.1:80"]`
 		api, site = `"path":"/api/{**r}",`, `"hosts":["books.test"],"path":"/{**r}",`
+		deny      = `"ipDenyList":["10.0.0.0/8"],`
 		other     = `"hosts":["api.test"],` + api
 	)
-	bypass := regexp.MustCompile(`bypasses the restrictions of route "api"|to everyone, but route "api" protects`)
 	for name, c := range map[string]struct {
 		restricted, open string
 		want             bool
 	}{
-		"API key":                 {other + key + to, site + to, true},
-		"token":                   {other + `"requireAuth":true,` + to, site + to, true},
-		"allow list":              {other + `"ipAllowList":["10.0.0.0/8"],` + to, site + to, true},
-		"deny list":               {api + `"ipDenyList":["10.0.0.0/8"],` + to, site + to, true},
-		"clients":                 {other + `"clients":["10.0.0.0/8"],` + to, site + to, true},
-		"listener":                {`"path":"/{**r}","listeners":["internal"],` + to, `"path":"/{**r}",` + to, true},
-		"removed prefix":          {other + key + to, `"hosts":["books.test"],"path":"/v2/{**r}","pathRemovePrefix":"/v2",` + to, true},
-		"named cluster":           {other + key + `"cluster":"c"`, site + to, true},
-		"only HTTPS":              {other + key + to, site + `"httpsOnly":true,` + to, true},
-		"protected on all hosts":  {api + key + to, site + to, false},
-		"protected despite order": {api + key + to, `"path":"/{**r}","order":-1,` + to, false},
-		"catch-all behind":        {api + key + to, `"path":"/{**r}",` + to, false},
-		"public part":             {`"path":"/{**r}",` + key + to, `"path":"/public/{**r}","allowAnonymous":true,` + to, false},
-		"public reads":            {api + key + to, api + `"methods":["GET"],"allowAnonymous":true,` + to, false},
-		"other backend":           {other + key + to, site + `"backends":["http://10.0.0.2:80"]`, false},
-		"other part of a backend": {other + key + to, site + `"pathPrefix":"/static",` + to, false},
-		"other restriction":       {api + key + to, site + `"listeners":["internal"],` + to, false},
-		"same deny list":          {api + `"ipDenyList":["10.0.0.0/8"],` + to, site + `"ipDenyList":["10.0.0.0/8"],` + to, false},
+		"protected on another host": {other + key + to, site + to, false},
+		"deny list":                 {api + `"ipDenyList":["10.0.0.0/8"],` + to, site + to, true},
+		"listener":                  {`"path":"/{**r}","listeners":["internal"],` + to, `"path":"/{**r}",` + to, true},
+		"removed prefix":            {other + deny + to, `"hosts":["books.test"],"path":"/v2/{**r}","pathRemovePrefix":"/v2",` + to, true},
+		"named cluster":             {other + deny + `"cluster":"c"`, site + to, true},
+		"whole host":                {`"hosts":["api.test"],"path":"/{**r}",` + key + to, site + `"httpsOnly":true,` + to, true},
+		"protected on all hosts":    {api + key + to, site + to, false},
+		"protected despite order":   {api + key + to, `"path":"/{**r}","order":-1,` + to, false},
+		"catch-all behind":          {api + key + to, `"path":"/{**r}",` + to, false},
+		"public part":               {`"path":"/{**r}",` + key + to, `"path":"/public/{**r}","allowAnonymous":true,` + to, false},
+		"public reads":              {api + key + to, api + `"methods":["GET"],"allowAnonymous":true,` + to, false},
+		"other backend":             {other + deny + to, site + `"backends":["http://10.0.0.2:80"]`, false},
+		"other part of a backend":   {other + deny + to, site + `"pathPrefix":"/static",` + to, false},
+		"other restriction":         {api + key + to, site + `"listeners":["internal"],` + to, false},
+		"same deny list":            {api + `"ipDenyList":["10.0.0.0/8"],` + to, site + `"ipDenyList":["10.0.0.0/8"],` + to, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, _ := gatewaytest.StartIssuer(t, `clusters: {c: {destinations: {a: "http://10.0.0.1:80"}}}`)
 			f.Put("gateway/config/auth", gatewaytest.Provider(""))
 			reports := func(found []spec.Fault) bool {
 				return slices.ContainsFunc(found, func(f spec.Fault) bool {
-					return f.Key == "gateway/routes/site" && bypass.MatchString(f.Problem)
+					return f.Key == "gateway/routes/site" && strings.Contains(f.Problem, `bypasses the restrictions of route "api"`)
 				})
 			}
 			ops := []kv.Op{kv.Put("gateway/routes/api", []byte("{"+c.restricted+"}")), kv.Put("gateway/routes/site", []byte("{"+c.open+"}"))}

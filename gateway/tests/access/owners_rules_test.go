@@ -2,7 +2,6 @@ package access_test
 
 import (
 	"cmp"
-	"encoding/json"
 	"maps"
 	"slices"
 	"strconv"
@@ -18,42 +17,40 @@ import (
 var (
 	ownersExemptions exempt.Set
 
-	exemptSameRefusal         = ownersExemptions.Add("same refusal", "Explain continues after a refusal, but a real request ends there")
-	exemptInheritedRules      = ownersExemptions.Add("inherited rules", "the old value has decided what an announced route inherits")
-	exemptInvalidAnnouncement = ownersExemptions.Add("blocked announcement", "the old value has blocked an announced route, which refused all requests that it might be meant for")
-	exemptLowerCase           = ownersExemptions.Add("lower case", "the written route matches the path, and leaves it to the stricter route of its lower case")
-	exemptOtherSpelling       = ownersExemptions.Add("other spelling", "the old value has blocked an announced route, which therefore also had other letter cases of its path")
-	exemptUnknownTenant       = ownersExemptions.Add("unknown tenant", "whichever route has the request, it is refused for its tenant first")
-	exemptProbeInScope        = ownersExemptions.Add("probe in scope", "a team may serve the gateway's own paths within its hosts and paths")
-	exemptUncoveredProbe      = ownersExemptions.Add("uncovered probe", "the old value had come before another owner's route with serveProbePaths")
-	exemptCoveredProbe        = ownersExemptions.Add("covered probe", "the written route may take the request from an open route with serveProbePaths, and leaves it to the gateway")
-	exemptPublicListener      = ownersExemptions.Add("public listener", "a wildcard route that only names http or https is open, and so reserves no host")
-	exemptWrittenKey          = ownersExemptions.Add("written key", "the written route or tenant had the request")
-	exemptDisabledTenant      = ownersExemptions.Add("disabled tenant", "the written tenant had refused the request")
-	exemptOwnRoute            = ownersExemptions.Add("own route", "another route of the party had served or guarded the request")
-	exemptOwnService          = ownersExemptions.Add("own service", "the party's clusters and maintenances apply to its routes and tenants")
-	exemptRouteWithTheSameId  = ownersExemptions.Add("route with the same id", "an existing cluster or maintenance applies to the route with its id")
-	exemptRepairedGuard       = ownersExemptions.Add("repaired guard", "the key has made a route of the party valid, which guards an announced one")
-	exemptOwnRequest          = ownersExemptions.Add("own request", "the party's policies and consumers apply to its routes and tenants")
-	exemptReferencedKey       = ownersExemptions.Add("referenced key", "the request's owner has referred to the party's existing key")
-	exemptEarlierMapping      = ownersExemptions.Add("earlier mapping", "the tenant already had the cluster before the write")
-	exemptOwnPolicy           = ownersExemptions.Add("own policy", "a party may use up the counts of its policies")
-	exemptEarlierPolicy       = ownersExemptions.Add("earlier policy", "the key already had the policy before the write")
-	exemptQuarantinedTenant   = ownersExemptions.Add("quarantined tenant", "an invalid tenant has blocked all requests that could be its own")
-	exemptUnclaimedName       = ownersExemptions.Add("unclaimed name", "the caller's claim has a name that nobody had")
-	exemptNameBeforeWildcard  = ownersExemptions.Add("name before wildcard", "a tenant's own subdomain, or a host that its token names, comes before another tenant's wildcard")
-	exemptTenantOnOwnRoute    = ownersExemptions.Add("tenant on own route", "the party also owns the route")
-	exemptWildcardForTenants  = ownersExemptions.Add("wildcard for tenants", "a route that requires a tenant leaves its hosts to tenants")
-	exemptOwnSubdomain        = ownersExemptions.Add("own subdomain", "a tenant has the subdomain with its name")
-	exemptHostOfTheTeam       = ownersExemptions.Add("host of the team", "the token names the host")
-	exemptHostWithoutTenant   = ownersExemptions.Add("host without tenant", "the request was refused because no tenant had the host")
-	exemptUnnamedHost         = ownersExemptions.Add("unnamed host", "a tenant may take a host that no other owner has named")
-	exemptNoRoute             = ownersExemptions.Add("no route", "nobody had the request, and the written key has it now, or still nobody")
-	exemptClosedByGuard       = ownersExemptions.Add("closed by guard", "the same route still guards the request, and refuses it")
-	exemptDefaultRoute        = ownersExemptions.Add("default route", "a restricted route for all hosts and paths reserves none of them")
-	exemptEarlierOverlap      = ownersExemptions.Add("earlier overlap", "a route that already matched the request gets no new notice")
-	exemptWiderRoute          = ownersExemptions.Add("wider route", "a team may take its hosts and paths from a wider route")
-	exemptOpenRoute           = ownersExemptions.Add("open route", "a token without hosts and paths may take an open route's requests for the written key")
+	exemptSameRefusal        = ownersExemptions.Add("same refusal", "Explain continues after a refusal, but a real request ends there")
+	exemptInheritedRules     = ownersExemptions.Add("inherited rules", "the old value has decided what an announced route inherits")
+	exemptLowerCase          = ownersExemptions.Add("lower case", "the written route matches the path, and leaves it to the stricter route of its lower case")
+	exemptUnknownTenant      = ownersExemptions.Add("unknown tenant", "whichever route has the request, it is refused for its tenant first")
+	exemptProbeInScope       = ownersExemptions.Add("probe in scope", "a team may serve the gateway's own paths within its hosts and paths")
+	exemptUncoveredProbe     = ownersExemptions.Add("uncovered probe", "the old value had come before another owner's route with serveProbePaths")
+	exemptCoveredProbe       = ownersExemptions.Add("covered probe", "the written route may take the request from an open route with serveProbePaths, and leaves it to the gateway")
+	exemptPublicListener     = ownersExemptions.Add("public listener", "a wildcard route that only names http or https is open, and so reserves no host")
+	exemptWrittenKey         = ownersExemptions.Add("written key", "the written route or tenant had the request")
+	exemptDisabledTenant     = ownersExemptions.Add("disabled tenant", "the written tenant had refused the request")
+	exemptOwnRoute           = ownersExemptions.Add("own route", "another route of the party had served or guarded the request")
+	exemptOwnService         = ownersExemptions.Add("own service", "the party's clusters and maintenances apply to its routes and tenants")
+	exemptRouteWithTheSameId = ownersExemptions.Add("route with the same id", "an existing cluster or maintenance applies to the route with its id")
+	exemptRepairedGuard      = ownersExemptions.Add("repaired guard", "the key has made a route of the party valid, which guards an announced one")
+	exemptOwnRequest         = ownersExemptions.Add("own request", "the party's policies and consumers apply to its routes and tenants")
+	exemptReferencedKey      = ownersExemptions.Add("referenced key", "the request's owner has referred to the party's existing key")
+	exemptEarlierMapping     = ownersExemptions.Add("earlier mapping", "the tenant already had the cluster before the write")
+	exemptOwnPolicy          = ownersExemptions.Add("own policy", "a party may use up the counts of its policies")
+	exemptEarlierPolicy      = ownersExemptions.Add("earlier policy", "the key already had the policy before the write")
+	exemptQuarantinedTenant  = ownersExemptions.Add("quarantined tenant", "an invalid tenant has blocked all requests that could be its own")
+	exemptUnclaimedName      = ownersExemptions.Add("unclaimed name", "the caller's claim has a name that nobody had")
+	exemptNameBeforeWildcard = ownersExemptions.Add("name before wildcard", "a tenant's own subdomain, or a host that its token names, comes before another tenant's wildcard")
+	exemptTenantOnOwnRoute   = ownersExemptions.Add("tenant on own route", "the party also owns the route")
+	exemptWildcardForTenants = ownersExemptions.Add("wildcard for tenants", "a route that requires a tenant leaves its hosts to tenants")
+	exemptOwnSubdomain       = ownersExemptions.Add("own subdomain", "a tenant has the subdomain with its name")
+	exemptHostOfTheTeam      = ownersExemptions.Add("host of the team", "the token names the host")
+	exemptHostWithoutTenant  = ownersExemptions.Add("host without tenant", "the request was refused because no tenant had the host")
+	exemptUnnamedHost        = ownersExemptions.Add("unnamed host", "a tenant may take a host that no other owner has named")
+	exemptNoRoute            = ownersExemptions.Add("no route", "nobody had the request, and the written key has it now, or still nobody")
+	exemptClosedByGuard      = ownersExemptions.Add("closed by guard", "the same route still guards the request, and refuses it")
+	exemptDefaultRoute       = ownersExemptions.Add("default route", "a restricted route for all hosts and paths reserves none of them")
+	exemptEarlierOverlap     = ownersExemptions.Add("earlier overlap", "a route that already matched the request gets no new notice")
+	exemptWiderRoute         = ownersExemptions.Add("wider route", "a team may take its hosts and paths from a wider route")
+	exemptOpenRoute          = ownersExemptions.Add("open route", "a token without hosts and paths may take an open route's requests for the written key")
 )
 
 // change is an accepted write. Its methods judge it by the results of requests, without the code that has accepted it.
@@ -80,13 +77,6 @@ func (c change) violation(r request, before, after outcome) string {
 	isNewlyGuarded := before.RestrictedBy == "" && after.RestrictedBy != "" && plan.RoutePrefix+after.RestrictedBy != c.key
 	hasYielded := !c.isCandidate(after) || after.Code == "no_route" || isNewlyGuarded
 	if exemptInheritedRules.If(before.Route == after.Route && c.isCandidate(before) && hasYielded) {
-		return ""
-	}
-	if exemptInvalidAnnouncement.If(kindOf(c.key) == "routes" && strings.Contains(before.Detail+before.problem, "would bypass the access rules of route "+strconv.Quote(plan.IDOf(c.key)))) {
-		return ""
-	}
-	replacesRoute := kindOf(c.key) == "routes" && c.old != nil
-	if exemptOtherSpelling.If(replacesRoute && before.Status != 0 && c.announcesOtherSpelling(before.Route, r.path)) {
 		return ""
 	}
 	if exemptUnknownTenant.If(kindOf(c.key) == "routes" && before.Code == "tenant_unknown" && after.Code == before.Code) {
@@ -166,20 +156,6 @@ func (c change) owned(r request, before outcome) bool {
 func (c change) isAnnounced(id string) bool {
 	_, found := c.Store.View().Get(kv.Key(plan.InstancePrefix + id + "/1"))
 	return found
-}
-
-// announcesOtherSpelling reports whether a service has announced a path, but in another letter case.
-func (c change) announcesOtherSpelling(id, path string) bool {
-	entry, _ := c.Store.View().Get(kv.Key(plan.InstancePrefix + id + "/1"))
-	var instance struct{ Path string }
-	if json.Unmarshal(entry.Value, &instance) != nil {
-		return false
-	}
-	fixed, _, hasParameters := strings.Cut(instance.Path, "{")
-	if hasParameters {
-		path = path[:min(len(path), len(fixed))]
-	}
-	return fixed != path && strings.EqualFold(fixed, path)
 }
 
 // tenantsOf returns the keys of the tenants that had a host before the write.

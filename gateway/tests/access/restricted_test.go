@@ -79,11 +79,11 @@ func TestWhichRouteGuardsAnAnnouncement(t *testing.T) {
 			map[string]int{"/store": 401, "/store X-API-Key: ann": 200, "/shop/x": 404, "/other": 200},
 		},
 		{
-			"an open route comes first", `all: {path: "/{**r}", respond: {}, KEY}, public: {path: "/public/{**r}", respond: {}}`, "docs", "/public/docs",
+			"an open route comes first", `all: {path: "/{**r}", respond: {}, KEY}, public: {path: "/public/{**r}", respond: {}, allowAnonymous: true}`, "docs", "/public/docs",
 			map[string]int{"/public/docs": 200, "/other": 401},
 		},
 		{
-			"the open route is replaced", `all: {path: "/{**r}", respond: {}, KEY}, public: {path: "/public/{**r}", respond: {}}`, "public", "/public/{**r}",
+			"the open route is replaced", `all: {path: "/{**r}", respond: {}, KEY}, public: {path: "/public/{**r}", respond: {}, allowAnonymous: true}`, "public", "/public/{**r}",
 			map[string]int{"/public/docs": 200},
 		},
 		{
@@ -155,7 +155,8 @@ func TestRestrictionsFollowChanges(t *testing.T) {
 	}{
 		{`"clients":["10.0.0.0/8"]`, 403},
 		{`"clients":["127.0.0.0/8"]`, 200},
-		{`"ipDenyList":["10.0.0.0/8"]`, 503},
+		{`"ipDenyList":["10.0.0.0/8"]`, 200},
+		{`"ipDenyList":["127.0.0.0/8"]`, 403},
 		{`"description":"open"`, 200},
 	} {
 		a.Put("gateway/routes/admin", `{"path":"/admin/{**r}","respond":{},`+step.fields+`}`)
@@ -292,7 +293,8 @@ func TestOwnershipViolationsIntoRestrictionsFromElsewhere(t *testing.T) {
 		{required, `"path":"/pay/x","forwardAuth":{"url":"http://a.test"}`, "routes/pay"},
 		{required, `"path":"/team","allowAnonymous":true`, ""},
 		{required, `"path":"/billing/x"`, "routes/billing"},
-		{required, `"path":"/billing/x","auth":{"claims":[{"type":"role"}]}`, ""},
+		{required, `"path":"/billing/x/{**r}","auth":{"claims":[{"type":"role"}]}`, ""},
+		{required, `"path":"/billing/x","auth":{"claims":[{"type":"role"}]}`, "routes/billing"}, // the service would get its check below that path
 		{tenants, `"path":"/pay/x"`, ""},
 		{tenants, `"path":"/pay/x","requireTenant":false`, "routes/pay"},
 		{denied, `"path":"/team"`, "routes/all"},

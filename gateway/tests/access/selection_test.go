@@ -98,22 +98,23 @@ func TestReviewAgreesWithTheProxy(t *testing.T) {
 	)
 	for _, c := range []struct{ name, file, keys, instances, write, want string }{
 		{"expired route is deleted", "", openSite + expiredAdmin, "", "admin", "404 200 strict"},
-		{"same requirement", adminInFile, openSite + required + "[10.0.0.0/8]", movedService, "new ADMIN, respond: {}, order: -1", "404 403"},
-		{"weaker requirement", adminInFile, openSite + required + "[0.0.0.0/1]", movedService, "new ADMIN, respond: {}, order: -1", "404 200 strict"},
-		{"excepted path", adminInFile, openSite + required + "[10.0.0.0/8], exceptPaths: [/admin/x]", movedService, "new ADMIN, respond: {}, order: -1", "404 200 strict"},
+		{"same requirement", adminInFile, openSite + required + "[10.0.0.0/8]", movedService, "new ADMIN, respond: {}, order: -1, allowAnonymous: true", "404 403"},
+		{"weaker requirement", adminInFile, openSite + required + "[0.0.0.0/1]", movedService, "new ADMIN, respond: {}, order: -1, allowAnonymous: true", "404 200 strict"},
+		{"excepted path", adminInFile, openSite + required + "[10.0.0.0/8], exceptPaths: [/admin/x]", movedService, "new ADMIN, respond: {}, order: -1, allowAnonymous: true", "404 200 strict"},
 		{"future route is overtaken", "", openSite + futureAdmin, "", siteFirst, "404 200 strict"},
 		{"route expires", "", openSite + officeAdmin, "", expiredAdmin, "403 404"},
-		{"replaced route is overtaken", adminInFile, openSite, movedService, "new ADMIN, respond: {}, order: -1", "404 200 strict"},
+		{"replaced route is overtaken", adminInFile, openSite, movedService, "new ADMIN, respond: {}, order: -1, allowAnonymous: true", "404 200 strict"},
 		{"stopped service is overtaken", "", openSite, stoppedService, siteFirst, "401 200 strict"},
 		{"service gets a host", "", "", program, "shop hosts: [a.test], ADMIN, cluster: shop", "401 200 warning"},
 		{"second path to its backend", "", "", program, "v2 path: '/v2/{**r}', pathRemovePrefix: /v2, cluster: shop", "401 401 warning"},
 		{"another route gives it a host", "", "", program, "site hosts: [a.test], ADMIN, cluster: shop", "401 200 warning"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := startWithServices(t, c.file, c.keys, c.instances)
+			forwarding := strings.NewReplacer("respond: {}", fmt.Sprintf("backends: [%q]", gatewaytest.Backend(t, "site"))) // a fixed response opens nothing
+			f := startWithServices(t, c.file, forwarding.Replace(c.keys), c.instances)
 			status := func() int { return f.Raw("GET /admin/x HTTP/1.1\nHost: a.test\n\n").StatusCode }
 			before := status()
-			found := reviewedWrite(f, writesOf(t, c.write)...)
+			found := reviewedWrite(f, writesOf(t, forwarding.Replace(c.write))...)
 			got := fmt.Sprint(before, status())
 			if slices.ContainsFunc(found, func(f finding.Finding) bool { return f.Severity != finding.Info }) {
 				got += " warning"

@@ -43,7 +43,9 @@ func TestSettingsApplyToTheAnnouncedRoute(t *testing.T) {
 		{"guard that admits less", guarded, "shop ipAllowList: HERE", shop, "403 200"},
 		{"guard that admits more", "", "shop ipAllowList: THERE\nGUARD, ipAllowList: HERE", shop, "403 403"},
 		{"guard before their order", "", "shop order: 5\nGUARD, clients: THERE", shop, "403 200"},
-		{"stored guard", "", "shop timeout: 1m\nGUARD, ipAllowList: THERE", "shop/1 /admin/x", "503 404"},
+		{"stored guard", "", "shop timeout: 1m\nGUARD, ipAllowList: THERE", "shop/1 /admin/x", "403 404"},
+		{"file's exception with the id", "routes: {all: {path: '/{**r}', respond: {}, ipAllowList: [10.0.0.0/8]}, shop: {path: '/admin/{**r}', respond: {}, allowAnonymous: true}}", "", shop, "200 403"},
+		{"file's inner check with the id", "routes: {all: {path: '/{**r}', respond: {}, ipAllowList: [10.0.0.0/8]}, shop: {path: '/admin/{**r}', respond: {}, ipAllowList: [127.0.0.1]}}", "", shop, "200 403"},
 		{"file's route with the id", "routes: {shop: {path: /old, respond: {}, ipAllowList: [10.0.0.0/8]}}", "shop timeout: 1m", shop, "403 403"},
 		{"announced token", "", "shop allowAnonymous: true", needsOne, "401 401"},
 		{"optional token", "", "shop auth: {mode: optional}", needsOne, "401 401"},
@@ -79,7 +81,7 @@ func TestSettingsFollowTheirService(t *testing.T) {
 	}
 	f.Txn(inheritingWrites(t, "shop timeout: 1m")...)
 	f.Txn(inheritingWrites(t, "admin path: '/{**r}', respond: {}, ipAllowList: THERE")...)
-	f.WantStatus("/new", 503)
+	f.WantStatus("/new", 403)
 }
 
 func TestCrashedServiceKeepsItsPathsWithSettings(t *testing.T) {

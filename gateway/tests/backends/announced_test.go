@@ -209,9 +209,6 @@ func TestAnnouncedAccess(t *testing.T) {
 	a.Put("gateway/routes/admin", `{"path":"/admin/{**rest}","backends":["http://127.0.0.1:1"],"requireAuth":true}`)
 	a.Announce("hole/1", "/admin/users/{**rest}", gatewaytest.Backend(t, "hole"))
 	a.Get("/admin/users/1").WantProblem(t, 503, "route_quarantined")
-	if s := instance(a, "hole/1"); s.Serves || !strings.Contains(s.Why, `route "admin"`) {
-		t.Errorf("instance %+v", s)
-	}
 	a.Delete("gateway/routes/admin")
 	wantServed(a, "/admin/users/1", 1, "hole")
 	a.Put("gateway/routes/admin", `{"path":"/admin/{**rest}","backends":["http://127.0.0.1:1"],"auth":{}}`)

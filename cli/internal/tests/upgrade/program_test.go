@@ -111,14 +111,17 @@ func (p program) start(t *testing.T, s *scenario) (*node, error) {
 	if err := p.translate(t, s); err != nil {
 		return nil, err
 	}
-	socket := filepath.Join(s.dir, "agent.sock")
-	args := []string{
-		"run", "--dev", "--node", "test", "--socket", socket, "--admin", "127.0.0.1:0", "--gossip", "127.0.0.1:0",
-		"--http", s.listeners["http"], "--https", s.listeners["https"], "--cert", "gateway.pem", "--config", translationFile,
-	}
+	args := []string{"--dev", "--http", s.listeners["http"], "--https", s.listeners["https"], "--cert", "gateway.pem", "--config", translationFile}
 	for _, name := range sortedNames(s.files) {
 		args = append(args, "--config", name)
 	}
+	return p.launch(t, s, "test", args...)
+}
+
+// launch runs a node, whose socket has its name, with further flags.
+func (p program) launch(t *testing.T, s *scenario, name string, flags ...string) (*node, error) {
+	socket := filepath.Join(s.dir, name+".sock")
+	args := append([]string{"run", "--node", name, "--socket", socket, "--admin", "127.0.0.1:0", "--gossip", "127.0.0.1:0"}, flags...)
 	dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", socket) }
 	n := &node{
 		cmd:    p.command(s, args...),
