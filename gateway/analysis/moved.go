@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -174,6 +175,9 @@ func (s moveSearch) try(a, b *plan.Route, paths []string) {
 				problem = fmt.Sprintf("takes requests from route %q: %s", from.ID, problem)
 			}
 			s.reported[to.Key] = true
+			if guard := s.After.Results.Get(to.Key).GetRoute(); guard != nil && guard.RespondsItself() { // it may only lend its checks
+				to = cmp.Or(s.RoutesAfter.Decide(q, s.RoutesAfter.Match(q)).Route, to)
+			}
 			s.add(to, from, problem, "")
 		}
 	}

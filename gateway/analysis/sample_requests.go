@@ -209,8 +209,6 @@ func checkedBy(t *selection.Table, q *routing.Request) *plan.Route {
 		return d.Claim
 	case d.Guard == nil:
 		return d.Route
-	case !hasContent(d.Guard) && !d.Guard.Invalid && !closes(d.Guard): // a redirect or a fixed response only lends its checks
-		return t.Effective(d.Decision)
 	}
 	var applied []*plan.Route
 	for guard, overruled := range d.GuardsWithKinds() {
@@ -227,6 +225,11 @@ func checkedBy(t *selection.Table, q *routing.Request) *plan.Route {
 		r = new(*r)
 		r.Spec = new(*r.Spec)
 		r.Spec.IPAllowList = r.Spec.Clients
+	}
+	if hasContent(d.Route) && r.RespondsItself() && !closes(r) { // a redirect or a fixed response only lends its checks
+		r = new(*r)
+		r.Spec = new(*r.Spec)
+		r.Spec.Redirect, r.Spec.Redirects, r.Spec.Respond = nil, nil, nil
 	}
 	if own := d.Route.Spec; own.RequireAuth || own.Auth != nil || d.Route.Layer != plan.LayerAnnounced {
 		r = new(*r)
