@@ -302,6 +302,7 @@ func TestManySitesHideNoOpening(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	n.mustChange(putRoutes("admin", 300, `"hosts":["*.s%d.test"],"path":"/admin/{**r}","caseInsensitive":true,"ipAllowList":["fd00::%[1]d"]`))
+	n.mustChange("PUT routes/zz hosts=other.test,path=/{**r},backends=http://127.0.0.1:9002")
 	const site = `"hosts":["*.s%d.test"],"path":"/{**r}"`
 	export := `{"put":{"key":"gateway/routes/zz","value":{"hosts":["other.test"],"path":"/{**r}","backends":["http://127.0.0.1:9001"]}}}`
 	want := []string{"restriction_bypassed:gateway/routes/zz"}
