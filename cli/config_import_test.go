@@ -307,6 +307,11 @@ func TestImportKeepsTheMeaningOfProtectedPaths(t *testing.T) {
 			location = /check { internal; proxy_pass http://login.invalid; }
 		}
 		server { listen 80; server_name b.test; location / { proxy_pass http://app.invalid; } location /blog/ { proxy_pass http://blog.invalid; } }
+		server { listen 80; server_name e.test;
+			location / { proxy_pass http://e.invalid; }
+			location = /status { allow 10.0.0.0/8; deny all; proxy_pass http://e.invalid; }
+			location = /old { deny all; }
+		}
 		server { listen 80; server_name c.test; location / { proxy_pass http://app.invalid; } location ~ \.php$ { proxy_pass http://php.invalid; } }`)})
 	if err != nil {
 		t.Fatal(err)
@@ -319,6 +324,7 @@ func TestImportKeepsTheMeaningOfProtectedPaths(t *testing.T) {
 	for url, want := range map[string]int{
 		"a.test/admin/x": 403, "a.test/api/x": 0, "b.test/admin/x": 0, "b.test/staff-list": 0, "c.test/staff/x": 0, "b.test/metrics/x": 0, "b.test/ops/x": 0,
 		"d.test/metrics/x": 403, "d.test/ops/x": 403,
+		"e.test/status": 403, "e.test/status/": 0, "e.test/status/x": 0, "e.test/old": 403, "e.test/old/": 0, "e.test/old/x": 0,
 	} {
 		e, err := table.Explain(gateway.Question{URL: url, Client: netip.MustParseAddr("192.0.2.1")})
 		if err != nil || e.Status != want {

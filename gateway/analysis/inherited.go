@@ -226,8 +226,8 @@ type Inheritance struct {
 	spec.Fault
 	// Inside is set if the route itself can be an exception.
 	Inside, NeedsToken bool
-	// Host and Path are set if the route names that host, and the other one doesn't. A route with both is then the exception.
-	// If the other route has a pathRegex, Path is only an example of it.
+	// Path is set if a copy of the route with that path and Host can be the exception: the other route has another host, or matches no
+	// paths below its own. If it has a pathRegex, Path is only an example of it. An empty Host stands for all.
 	Host      spec.Host
 	Path      spec.Path
 	PathRegex spec.Regex
@@ -245,7 +245,9 @@ func Inherited(c Change) (found []Inheritance) {
 		e := s.inheritance(p)
 		e.Problem += "; " + e.remedy
 		each := Inheritance{Fault: e.Fault, Inside: p.isInside(guard), NeedsToken: p.route.NeedsToken()}
-		if p.isClosedOnNamedHost() || (len(guard.Spec.Hosts) == 0 && len(p.route.Spec.Hosts) > 0) {
+		isOfOtherSite := p.isClosedOnNamedHost() || (len(guard.Spec.Hosts) == 0 && len(p.route.Spec.Hosts) > 0)
+		isBelow := guard.Spec.Path != "" && !guard.Spec.Path.Template().CatchAll() && p.route.Spec.Path.Template().CatchAll()
+		if isOfOtherSite || isBelow {
 			each.Host, each.Path = spec.Host(shownHost(p.Request)), spec.Path(shownPath(p.Request))
 			each.PathRegex = guard.Spec.PathRegex
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 // addExceptions changes the converted values, which file has too, so that their routes inherit as little as in the source. A route inside
-// a protected one becomes an exception. A site whose path only another host protects gets a route for that path.
+// a protected one becomes an exception. A wider route gets a copy for each protected path that it serves in the source.
 func addExceptions(values map[string][]byte, file *spec.File, inherited []analysis.Inheritance) {
 	var places []analysis.Inheritance // without their hosts and texts
 	hosts := map[analysis.Inheritance][]spec.Host{}
@@ -23,7 +23,7 @@ func addExceptions(values map[string][]byte, file *spec.File, inherited []analys
 			r := file.Routes[plan.IDOf(each.Key)]
 			makeException(r, each.NeedsToken)
 			values[each.Key] = spec.Encode(r)
-		} else if each.Host != "" {
+		} else if each.Path != "" {
 			if hosts[place] == nil {
 				places = append(places, place)
 			}
@@ -34,15 +34,20 @@ func addExceptions(values map[string][]byte, file *spec.File, inherited []analys
 	for _, place := range places {
 		site := plan.IDOf(place.Key)
 		id := site + "-" + strings.Trim(notInID.ReplaceAllString(strings.ToLower(string(place.Path)), "-"), "-")
+		for values[plan.RoutePrefix+id] != nil { // the protected route often has this name
+			id += "-open"
+		}
 		for _, r := range narrowed(file.Routes[site], place) {
-			r.Hosts = xslices.Distinct(hosts[place])
+			if r.Hosts = xslices.Distinct(hosts[place]); slices.Contains(r.Hosts, "") {
+				r.Hosts = nil
+			}
 			makeException(r, place.NeedsToken)
 			value := spec.Encode(r)
-			_, err := spec.DecodeStored(plan.RoutePrefix+id, value) // for example, it uses a parameter of the wider path
+			_, err := spec.Decode(plan.RoutePrefix+id, value, spec.FormJSON) // for example, it uses a parameter of the wider path
 			if err != nil || overtakes(file, site, routing.NewRule(id, r, nil)) {
 				continue
 			}
-			if values[plan.RoutePrefix+id] == nil && !added[string(value)] {
+			if !added[string(value)] {
 				values[plan.RoutePrefix+id], added[string(value)] = value, true
 				admitConsumers(values, file, site, id)
 			}
