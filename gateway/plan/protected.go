@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"grapevine/gateway/routing"
+	"grapevine/gateway/routing/pathregex"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
 )
@@ -108,7 +109,10 @@ func (r *Route) Files() *Route {
 // listeners, for all clients and at all times.
 func (r *Route) FoldedRule(atBackend bool) *routing.Rule {
 	s := *r.Spec
-	s.Hosts = xslices.Except(s.Hosts, "") // an invalid route may have unreadable ones
+	s.Hosts = xslices.Except(s.Hosts, "")                          // an invalid route may have unreadable ones
+	if s.PathRegex != "" && !s.CaseInsensitive && s.RejectsAll() { // it often refuses all names but one, such as .well-known
+		s.PathRegex = spec.Regex(pathregex.KeepExcludedLetters(string(s.PathRegex)))
+	}
 	s.Order, s.CaseInsensitive = 0, s.PathRegex != ""
 	protects := !r.isOnlyAnnounced() && r.Protects()
 	if protects {
