@@ -58,13 +58,7 @@ func TestStoredConsumerNeedsNoRoutes(t *testing.T) {
 
 func TestConsumerThatTheNodeHasNotReceivedIsNotNew(t *testing.T) {
 	log := new(racingLog)
-	n := startNode(t, func(s *setup) {
-		s.Cluster = laggingCluster{newTrio(), log}
-		s.around = func(inner api.Log) api.Log {
-			log.Log = inner
-			return log
-		}
-	})
+	n := startNode(t, behind(log))
 	log.other.Store(new(kv.Put("gateway/consumers/ann", []byte(`{}`))))
 	want[api.Written](t, n.socket.do("PUT", annPath, `{"description":"edited"}`), 200)
 }
