@@ -5,8 +5,8 @@ import (
 	"unicode"
 )
 
-// KeepExcludedLetters returns an expression whose negated classes, such as [^w], still exclude their lower-case letters when case is
-// ignored. Otherwise, W would be in that class, and so would w. The result is for ASCII text. An invalid expression is returned as it is.
+// KeepExcludedLetters returns an expression in which a class such as [A-Za-vx-z] still excludes w when case is ignored, as [^w] does.
+// Translate writes negated classes in that form. The result is for ASCII text. An invalid expression is returned as it is.
 func KeepExcludedLetters(regex string) string {
 	parsed, err := syntax.Parse(regex, syntax.Perl)
 	if err != nil || !excludeCapitals(parsed) {

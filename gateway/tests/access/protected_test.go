@@ -66,7 +66,7 @@ func TestProtectedPaths(t *testing.T) {
 		"inside a route for clients": {"admin ADMIN, clients: [10.0.0.0/8], APP\nup path: /admin/up, OTHER", "a.test/admin/up=403"},
 		"clients that choose":        {"beta ADMIN, clients: [10.0.0.0/8], OTHER\nadmin ADMIN, APP\nup path: /admin/up, APP", "a.test/admin=200 a.test/admin/up=200"},
 		"refusal of all names but one": {
-			"dots pathRegex: '/Files/[.][^w].*', respond: {status: 403}\nsite ALL, order: -1, APP", "a.test/Files/.git=403 a.test/files/.GIT=403 a.test/Files/.well-known=200",
+			"dots pathRegex: '/Files/[.][A-Za-vx-z].*', respond: {status: 403}\nsite ALL, order: -1, APP", "a.test/Files/.git=403 a.test/files/.GIT=403 a.test/Files/.well-known=200",
 		},
 		"disabled and expired": {"admin ADMIN, KEY, enabled: false, activeUntil: '2001-01-01T00:00:00Z', APP\nsite ALL, APP", "a.test/admin=404"},
 
