@@ -9,15 +9,16 @@ import (
 )
 
 func TestRefusedWriteSucceedsWithTheFlagThatItNames(t *testing.T) {
-	const backend = ",backends=http://127.0.0.1:1"
-	export := fileOf(t, "routes: {export: {path: /admin/export, ipAllowList: [10.0.0.0/8, 192.0.2.0/24], backends: ['http://127.0.0.1:1']}}")
+	const backend, reports = ",backends=http://127.0.0.1:1", ",backends=http://127.0.0.1:2"
+	export := fileOf(t, "routes: {export: {path: /reports/export, backends: ['http://127.0.0.1:2']}}")
 	t.Setenv("VISUAL", "sed -i.old s/admin/office/")
 	t.Setenv("TMPDIR", t.TempDir()) // config edit keeps the text of a refused write
 	n := startNode(t)
 	n.must("config set gateway/routes/site path=/{**r}" + backend)
+	n.must("config set gateway/routes/reports path=/reports/{**r},ipDenyList=192.0.2.0/24" + reports)
 	for _, line := range []string{
-		"config set gateway/routes/export path=/admin/export,ipAllowList=[10.0.0.0/8,192.0.2.0/24]" + backend,
-		"config set --merge gateway/routes/export path=/admin/export,ipAllowList=[10.0.0.0/8,192.0.2.0/24]" + backend,
+		"config set gateway/routes/export path=/reports/export" + reports,
+		"config set --merge gateway/routes/export path=/reports/export" + reports,
 		"config set gateway/routes/admin path=/admin/{**r}" + backend,
 		"config delete gateway/routes/admin",
 		"config edit gateway/routes/admin",

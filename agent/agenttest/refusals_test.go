@@ -12,7 +12,8 @@ const (
 	wholeSite    = `{"path":"/{**r}",` + toOneBackend + `}`
 	officeAdmin  = `{"path":"/admin/{**r}","ipAllowList":["10.0.0.0/8"],` + toOneBackend + `}`
 	publicAdmin  = `{"path":"/admin/{**r}",` + toOneBackend + `}`
-	widerExport  = `{"path":"/admin/export","ipAllowList":["10.0.0.0/8","192.0.2.0/24"],` + toOneBackend + `}`
+	filtered     = `{"path":"/reports/{**r}","ipDenyList":["192.0.2.0/24"],` + toOneBackend + `}`
+	openExport   = `{"path":"/reports/export",` + toOneBackend + `}`
 	acceptExport = "accept=restriction_bypassed:gateway/routes/export"
 )
 
@@ -43,8 +44,9 @@ func TestNodeWithoutAGatewayRefusesOpenings(t *testing.T) {
 	bare.Await("the voter", func() bool { return bare.Alive() == 2 })
 	w.call(bare, "", "PUT gateway/routes/admin", officeAdmin, 200, "")
 	w.call(bare, "", "PUT gateway/routes/admin", publicAdmin, 422, "--merge ipAllowList=null")
-	w.call(bare, "", "PUT gateway/routes/export", widerExport, 422, "inheritAccess")
-	w.call(bare, "", "PUT gateway/routes/export?"+acceptExport, widerExport, 200, "")
+	w.call(bare, "", "PUT gateway/routes/reports", filtered, 200, "")
+	w.call(bare, "", "PUT gateway/routes/export", openExport, 422, "without the ipDenyList")
+	w.call(bare, "", "PUT gateway/routes/export?"+acceptExport, openExport, 200, "")
 }
 
 // The node is an edge, whose requests the gateway checks.
@@ -78,11 +80,12 @@ func TestRolloutsAreRefusedOnlyAtTheirStart(t *testing.T) {
 	w.write("PUT gateway/routes/site", wholeSite, "")
 	unprotected := w.revision()
 	w.write("PUT gateway/routes/admin", officeAdmin, "")
+	w.write("PUT gateway/routes/reports", filtered, "")
 	for _, rollout := range []string{asCanary, asUnconfirmed} {
-		w.call(w.voter, "", "PUT gateway/routes/export"+rollout, widerExport, 422, "opens_access")
+		w.call(w.voter, "", "PUT gateway/routes/export"+rollout, openExport, 422, "opens_access")
 		w.call(w.voter, "", "PUT gateway/routes/admin"+rollout, publicAdmin, 422, "opens_access")
 	}
-	w.write("PUT gateway/routes/export"+asCanary+"&"+acceptExport, widerExport, "")
+	w.write("PUT gateway/routes/export"+asCanary+"&"+acceptExport, openExport, "")
 	w.write("POST /v1/canary/promote", "{}", "")
 	w.write("POST /v1/rollback?to="+unprotected, "{}", "")
 }

@@ -29,6 +29,7 @@ const (
 	exportBypasses = "restriction_bypassed:gateway/routes/export"
 	siteBypasses   = "restriction_bypassed:gateway/routes/site"
 	siteOpens      = "requests_opened:gateway/routes/site"
+	siteShares     = "tenant_shared:gateway/routes/site"
 	adminEnds      = "restriction_ended:gateway/routes/admin"
 )
 
@@ -85,21 +86,34 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 	onPrivateListener := []string{"DELETE routes/site", "PATCH routes/admin ipAllowList=null,listeners=internal"}
 	onOwnCluster := []string{"PUT clusters/slow destinations.a.address=http://127.0.0.1:9002", "PUT routes/export path=/admin/export,cluster=slow"}
 	onOtherHost := append(onOneHost, onOwnCluster[0], "PUT routes/site hosts=b.test,path=/{**r},cluster=slow")
+	onlyFiltered := []string{"PATCH routes/admin ipAllowList=null,ipDenyList=192.0.2.0/24"}
+	withTenant := []string{"DELETE routes?recurse=1", "PUT config/tenancy domain=w.test"}
+	for i, id := range []string{"shop", "next", "own"} {
+		withTenant = append(withTenant, fmt.Sprintf("PUT clusters/%s destinations.a.address=http://127.0.0.1:901%d", id, i))
+	}
+	withTenant = append(withTenant, "PUT tenants/acme clusters.shop=own", "PUT routes/site path=/{**r},cluster=shop")
 	const otherSite = "PUT routes/site hosts=b.test,path=/{**r},backends="
 	for name, c := range map[string]struct {
 		before  []string // after openSite and protectedAdmin
 		write   string
 		refused string // "": it is written
 	}{
-		"a dry run":                  {nil, "DELETE routes/admin?dryRun=1", siteOpens},
-		"a wider allow list":         {nil, openExport + ",ipAllowList=[10.0.0.0/8,192.0.2.0/24]", exportBypasses},
-		"a deletion":                 {nil, "DELETE routes/admin", siteOpens},
-		"a recursive deletion":       {nil, "DELETE routes/admin?recurse=1", siteOpens},
-		"fewer methods":              {nil, "PATCH routes/admin methods=POST", siteBypasses},
-		"another path":               {nil, "PATCH routes/admin path=/backoffice/{**r}", siteOpens},
-		"a transaction":              {nil, `POST txn {"then":[` + deleteAdmin + `]}`, siteOpens},
-		"its other branch":           {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"else":[` + deleteAdmin + `]}`, siteOpens},
-		"another host that joins it": {onOtherHost, openSite + ",hosts=b.test", siteBypasses},
+		"a dry run":                       {nil, "DELETE routes/admin?dryRun=1", siteOpens},
+		"a route inside a filter":         {onlyFiltered, openExport, exportBypasses},
+		"a deleted 403":                   {[]string{"DELETE routes/site", "DELETE routes/admin", closeAdmin, openSite}, "DELETE routes/closed", siteOpens},
+		"a public route behind it":        {[]string{"PATCH routes/site allowAnonymous=true"}, "DELETE routes/admin", siteOpens},
+		"another check behind it":         {[]string{"PATCH routes/site credentials.basic=on"}, "DELETE routes/admin", siteOpens},
+		"a check that another route gets": {[]string{openExport}, "PATCH routes/admin ipAllowList=null", "requests_opened:gateway/routes/export"},
+		"the end of a tenant's cluster":   {withTenant, "PATCH tenants/acme clusters=null", siteShares},
+		"the end of tenancy":              {withTenant, "DELETE config/tenancy", siteShares},
+		"a cluster that a tenant lacks":   {withTenant, "PATCH routes/site cluster=next", siteShares},
+		"a deletion":                      {nil, "DELETE routes/admin", siteOpens},
+		"a recursive deletion":            {nil, "DELETE routes/admin?recurse=1", siteOpens},
+		"fewer methods":                   {nil, "PATCH routes/admin methods=POST", siteBypasses},
+		"another path":                    {nil, "PATCH routes/admin path=/backoffice/{**r}", siteOpens},
+		"a transaction":                   {nil, `POST txn {"then":[` + deleteAdmin + `]}`, siteOpens},
+		"its other branch":                {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"else":[` + deleteAdmin + `]}`, siteOpens},
+		"another host that joins it":      {onOtherHost, openSite + ",hosts=b.test", siteBypasses},
 
 		"a cluster that joins it as localhost": {onOtherHost, "PUT clusters/slow destinations.a.address=http://localhost:9001", siteBypasses},
 
@@ -126,35 +140,38 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 		"a narrower 403":                  {append(onPrivateListener, closeAdmin, openSite), "PATCH routes/closed path=/admin/users", ""},
 		"a public part of a private path": {onPrivateListener, openExport + ",timeout=90s", ""},
 
-		"a private path that is closed":  {append(onPrivateListener, closeAdmin), openSite, ""},
-		"a private catch-all":            {onPrivateListener, openSite + ",listeners=partners", ""},
-		"a closed path of a host":        {append(onPrivateListener, closeAdmin+",hosts=b.test"), openSite + ",hosts=b.test", ""},
-		"the same path with a password":  {onPrivateListener, "PUT routes/staff " + openAdmin + ",credentials.basic=on", ""},
-		"a part with a password":         {onPrivateListener, openExport + ",credentials.basic=on", ""},
-		"a part of a private catch-all":  {append(onPrivateListener, "PATCH routes/admin path=/{**r}"), openExport, ""},
-		"a 403 that has no private path": {[]string{"DELETE routes/site", "DELETE routes/admin", closeAdmin, openSite}, "DELETE routes/closed", ""},
-		"another public path":            {onPrivateListener, "PUT routes/blog path=/blog" + sameBackend, ""},
-		"another public backend":         {onPrivateListener, "PUT routes/site path=/{**r}" + otherBackend, ""},
-		"its hosts and inheritAccess":    {onOneHost, openExport + ",hosts=a.test,inheritAccess=true", ""},
-		"a host beside a protected one":  {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test,path=/{**r}"}, openSite + ",hosts=b.test", ""},
-		"a host with other paths there":  {onOneHost, openSite + ",hosts=b.test,pathPrefix=/public", ""},
-		"a host that the guard has too":  {[]string{"DELETE routes/site", "PATCH routes/admin hosts=[a.test,b.test]"}, openSite + ",hosts=b.test", ""},
-		"a cluster that stays apart":     {onOwnCluster, "PUT clusters/slow destinations.a.address=http://127.0.0.1:9003", ""},
-		"another path for all hosts":     {onOneHost, "PUT routes/blog path=/blog" + sameBackend, ""},
-		"another backend for all hosts":  {onOneHost, "PUT routes/export path=/admin/export" + otherBackend, ""},
-		"a host that was open":           {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test", openSite + ",allowAnonymous=true"}, openExport, ""},
-		"inheritAccess":                  {nil, openExport + ",inheritAccess=true", ""},
-		"allowAnonymous":                 {nil, openExport + ",allowAnonymous=true", ""},
-		"the same restriction":           {nil, openExport + officeOnly, ""},
-		"another backend":                {nil, "PUT routes/export path=/admin/export" + otherBackend, ""},
-		"a route that denies all":        {nil, openExport + ",ipDenyList=[0.0.0.0/0,::/0]", ""},
-		"a requirement":                  {[]string{"PUT requirements/admin paths=/admin/**" + officeOnly}, "DELETE routes/admin", ""},
-		"no route behind it":             {[]string{"DELETE routes/site"}, "DELETE routes/admin", ""},
-		"a catch-all behind it":          {[]string{"DELETE routes/site"}, openSite, ""},
-		"all routes":                     {nil, "DELETE routes?recurse=1", ""},
-		"a rename":                       {nil, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("new", openAdmin+officeOnly) + `]}`, ""},
-		"a branch that isn't taken":      {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"then":[` + deleteAdmin + `]}`, ""},
-		"a bypass that was there":        {[]string{"DELETE routes/site", "DELETE routes/admin", openExport, protectedAdmin}, "PATCH routes/export timeout=90s", ""},
+		"a private path that is closed":   {append(onPrivateListener, closeAdmin), openSite, ""},
+		"a private catch-all":             {onPrivateListener, openSite + ",listeners=partners", ""},
+		"a closed path of a host":         {append(onPrivateListener, closeAdmin+",hosts=b.test"), openSite + ",hosts=b.test", ""},
+		"the same path with a password":   {onPrivateListener, "PUT routes/staff " + openAdmin + ",credentials.basic=on", ""},
+		"a part with a password":          {onPrivateListener, openExport + ",credentials.basic=on", ""},
+		"a part of a private catch-all":   {append(onPrivateListener, "PATCH routes/admin path=/{**r}"), openExport, ""},
+		"a wider allow list":              {nil, openExport + ",ipAllowList=[10.0.0.0/8,192.0.2.0/24]", ""},
+		"a wider list for those inside":   {[]string{openExport}, "PATCH routes/admin ipAllowList=[10.0.0.0/8,192.0.2.0/24]", ""},
+		"a host that no tenant has":       {append(slices.Clone(withTenant), "PUT routes/ops hosts=ops.test,path=/{**r},cluster=shop"), "PATCH routes/ops cluster=next", ""},
+		"a new route of a shared cluster": {withTenant, "PUT routes/docs path=/docs,cluster=next", ""},
+		"another public path":             {onPrivateListener, "PUT routes/blog path=/blog" + sameBackend, ""},
+		"another public backend":          {onPrivateListener, "PUT routes/site path=/{**r}" + otherBackend, ""},
+		"its hosts and inheritAccess":     {onOneHost, openExport + ",hosts=a.test,inheritAccess=true", ""},
+		"a host beside a protected one":   {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test,path=/{**r}"}, openSite + ",hosts=b.test", ""},
+		"a host with other paths there":   {onOneHost, openSite + ",hosts=b.test,pathPrefix=/public", ""},
+		"a host that the guard has too":   {[]string{"DELETE routes/site", "PATCH routes/admin hosts=[a.test,b.test]"}, openSite + ",hosts=b.test", ""},
+		"a cluster that stays apart":      {onOwnCluster, "PUT clusters/slow destinations.a.address=http://127.0.0.1:9003", ""},
+		"another path for all hosts":      {onOneHost, "PUT routes/blog path=/blog" + sameBackend, ""},
+		"another backend for all hosts":   {onOneHost, "PUT routes/export path=/admin/export" + otherBackend, ""},
+		"a host that was open":            {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test", openSite + ",allowAnonymous=true"}, openExport, ""},
+		"inheritAccess":                   {nil, openExport + ",inheritAccess=true", ""},
+		"allowAnonymous":                  {nil, openExport + ",allowAnonymous=true", ""},
+		"the same restriction":            {nil, openExport + officeOnly, ""},
+		"another backend":                 {nil, "PUT routes/export path=/admin/export" + otherBackend, ""},
+		"a route that denies all":         {nil, openExport + ",ipDenyList=[0.0.0.0/0,::/0]", ""},
+		"a requirement":                   {[]string{"PUT requirements/admin paths=/admin/**" + officeOnly}, "DELETE routes/admin", ""},
+		"no route behind it":              {[]string{"DELETE routes/site"}, "DELETE routes/admin", ""},
+		"a catch-all behind it":           {[]string{"DELETE routes/site"}, openSite, ""},
+		"all routes":                      {nil, "DELETE routes?recurse=1", ""},
+		"a rename":                        {nil, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("new", openAdmin+officeOnly) + `]}`, ""},
+		"a branch that isn't taken":       {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"then":[` + deleteAdmin + `]}`, ""},
+		"a bypass that was there":         {[]string{"DELETE routes/site", "DELETE routes/admin", openExport, protectedAdmin}, "PATCH routes/export timeout=90s", ""},
 
 		"an omitted allow list":       {nil, "PUT routes/admin " + openAdmin, adminEnds},
 		"omitted with allowAnonymous": {nil, "PUT routes/admin " + openAdmin + ",allowAnonymous=true", adminEnds},
@@ -187,18 +204,12 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 			if got := n.store.View().Rev(); got != rev {
 				t.Errorf("the revision is %s after the refusal, want %s", got, rev)
 			}
-			for _, field := range []string{"inheritAccess=true", "allowAnonymous=true"} {
-				refusal := n.change(c.write, "").body
-				if strings.Contains(refusal, "the same hosts and this one "+field) {
-					field += ",hosts=a.test"
-				} else if !strings.Contains(refusal, field) {
-					continue
-				}
-				if strings.HasPrefix(c.write, "PUT routes/") {
-					n.mustChange(strings.Replace(c.write, " path=", "?dryRun=1 path=", 1) + "," + field)
-				}
+			if strings.Contains(n.change(c.write, "").body, "allowAnonymous=true") && strings.HasPrefix(c.write, "PUT routes/") {
+				n.mustChange(strings.Replace(c.write, " path=", "?dryRun=1 path=", 1) + ",allowAnonymous=true")
 			}
-			if r := n.change(c.write, "a:b,"+c.refused); r.status >= 300 {
+			r := n.change(c.write, "a:b,"+c.refused)
+			hadRoute := !slices.Contains(c.before, "PATCH routes/admin enabled=false")
+			if r.status >= 300 || strings.Contains(r.body, `"opens":[{`) != hadRoute {
 				t.Errorf("accepted: %d %s", r.status, r.body)
 			}
 		})

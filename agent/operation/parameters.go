@@ -77,7 +77,7 @@ func WriteResponses(document any, more ...Response) []Response {
 	}
 	answers = append(answers, more...)
 	return append(answers,
-		Fails(422, "invalid: faults lists everything that is wrong; opens_access: a write would open protected requests or leave a default version without an instance, and findings says which"),
+		Fails(422, "invalid: faults lists everything that is wrong; opens_access: a write would open protected requests, send a tenant to a shared cluster, or leave a default version without an instance, and findings says which"),
 		Fails(503, "no_quorum: no leader accepted it in time; not_ready: the node is joining or stopping; read_only: an earlier write to the disk failed"),
 		Fails(504, "unknown_outcome: the change may have been made, so nothingWritten is false; timeout: there was no response in time, and nothing was changed"),
 		Fails(507, "store_full: the store has reached the limit of a node; disk_full: the leader's disk is full; deletes still work"),

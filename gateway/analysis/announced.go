@@ -101,7 +101,7 @@ func CopyProblem(p *plan.Plan, r *plan.Route, inherits bool) string {
 	announced := r.Rules(nil)[0]
 	copied := routing.NewRule(r.ID, r.Spec, nil)
 	for key, v := range p.Results.Under(plan.RoutePrefix) {
-		if !inherits && (guardsService(v.Route, copied) || guardsService(v.Replaced, copied)) {
+		if !inherits && (mayRestrictService(v.Route, copied) || mayRestrictService(v.Replaced, copied)) {
 			return "the access rules of " + key + " apply to it only while it is announced"
 		}
 		if v.Route == nil || key == r.Key {
@@ -116,8 +116,8 @@ func CopyProblem(p *plan.Plan, r *plan.Route, inherits bool) string {
 	return ""
 }
 
-// guardsService reports whether the restrictions of guard, which may be nil, can apply to the requests of a service.
-func guardsService(guard *plan.Route, service *routing.Rule) bool {
+// mayRestrictService reports whether the restrictions of guard, which may be nil, can apply to the requests of a service.
+func mayRestrictService(guard *plan.Route, service *routing.Rule) bool {
 	if guard == nil || !guard.Restricted {
 		return false
 	}
@@ -128,9 +128,4 @@ func guardsService(guard *plan.Route, service *routing.Rule) bool {
 		}
 		return service.Opens(rule)
 	})
-}
-
-// OpensAccess reports whether the code of a finding means that requests escape an access rule.
-func OpensAccess(code string) bool {
-	return slices.Contains([]string{RestrictionEnded, RestrictionBypassed, requestsOpened}, code)
 }

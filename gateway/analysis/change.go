@@ -54,17 +54,18 @@ type Change struct {
 
 	certificates *certificateChange
 	// changes has the keys whose results differ between the plans. Rules start from them, so unchanged routes cost nothing.
-	changes []plan.Change
-	all     bool // set by Lint: all keys count as changed
-	linter  *linter
+	changes        []plan.Change
+	changesTenants bool // one of the changes is of a tenant, or of tenancy
+	all            bool // set by Lint: all keys count as changed
+	linter         *linter
 	// neighbors has an index for each trie that near has searched.
 	neighbors map[*routing.Trie]*routing.Neighbors
 
-	protected  *protectedSamples // the cached result of protectedSamples
+	sampled    *sampleList       // the cached result of samples
 	edited     *[]plan.Change    // the cached result of edits
 	renamed    map[string]string // the cached result of origins
 	rechecked  map[string]bool   // only in the reversed change that newIn makes: the keys that have findings
-	bypassed   map[string]bool   // likewise: the keys of the guards that these findings name
+	bypassed   map[string]bool   // likewise: the keys of the strict routes that these findings name
 	unfinished bool              // a search has run out of its budget, or Done is closed
 	// strictUnfinished is like unfinished, but is also set by a search for strict findings. Alone, it fails only a strict check.
 	strictUnfinished bool

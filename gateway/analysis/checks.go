@@ -70,13 +70,13 @@ func hasContent(r *plan.Route) bool {
 // isPublic reports whether an operator has said that a route is meant to be open.
 func isPublic(r *plan.Route) bool { return r.Spec.AllowAnonymous && r.Layer != plan.LayerAnnounced }
 
-// isNarrower reports whether r is meant for only a part of guard's requests, as /admin/login is beside /admin/{**rest}. depth
+// isNarrower reports whether r is meant for only a part of the stricter route's requests, as /admin/login is beside /admin/{**rest}. depth
 // counts the literal segments of a route's path, and is sentDepth or forwardedDepth.
-func isNarrower(r, guard *plan.Route, depth func(*plan.Route) int) bool {
-	if depth(r) != depth(guard) {
-		return depth(r) > depth(guard)
+func isNarrower(r, stricter *plan.Route, depth func(*plan.Route) int) bool {
+	if depth(r) != depth(stricter) {
+		return depth(r) > depth(stricter)
 	}
-	own, other := r.Spec, guard.Spec
+	own, other := r.Spec, stricter.Spec
 	conditions := func(r *spec.Route) int { return len(r.Headers) + len(r.Query) + min(len(r.Clients), 1) }
 	fewerPaths := !own.Path.Template().CatchAll() && (other.Path.Template().CatchAll() || own.PathRegex != other.PathRegex)
 	fewerHosts := spec.Grant{Hosts: other.Hosts}.CoversHosts(own.Hosts...) && !spec.Grant{Hosts: own.Hosts}.CoversHosts(other.Hosts...)
@@ -107,10 +107,10 @@ func (s *sampler) kindOf(r *plan.Route) kind {
 	return kind{s.checksOf(r), string(spec.Encode(&paths)), strings.Join(xslices.Strings(own.Methods), " "), closes(r), hasContent(r), own.ManagedBy != ""}
 }
 
-// undercuts reports whether r is plainly more open than guard, for a request that both match.
-func (s *sampler) undercuts(r, guard *plan.Route) bool {
-	own, wanted := s.checksOf(r), s.checksOf(guard)
-	if closes(guard) && guard.Spec.NamesPaths() {
+// undercuts reports whether r is plainly more open than the stricter route, for a request that both match.
+func (s *sampler) undercuts(r, stricter *plan.Route) bool {
+	own, wanted := s.checksOf(r), s.checksOf(stricter)
+	if closes(stricter) && stricter.Spec.NamesPaths() {
 		return !own.addsTo(wanted)
 	}
 	pair := [2]*checks{own, wanted}

@@ -23,7 +23,7 @@ func closedBy(d selection.Result) *plan.Route {
 		return d.Guard
 	case d.Rule == nil || !d.Rule.Vacant:
 		return nil
-	case d.Guard == nil && guards(d.Route):
+	case d.Guard == nil && restricts(d.Route):
 		return d.Route
 	}
 	return nil
@@ -34,30 +34,33 @@ func isVacant(r *plan.Route) bool {
 	return r.Layer == plan.LayerAnnounced && slices.ContainsFunc(r.Rules(nil), func(rule *routing.Rule) bool { return rule.Vacant })
 }
 
-// reopenedPaths finds the routes that get requests which were kept closed before the change.
-func reopenedPaths(c *Change) []effect {
-	if counts := c.Before.Counts; counts.Scheduled+counts.RestrictedReplaced+counts.Inactive == 0 {
-		return nil
+// sampleClosedPaths adds the requests that a route keeps closed, if a change may pass them to another route.
+func (s *sampler) sampleClosedPaths(change plan.Change) {
+	if counts := s.Before.Counts; counts.Scheduled+counts.RestrictedReplaced+counts.Inactive == 0 {
+		return
 	}
-	s := newSampler(c)
-	s.strict = true
 	all := func(*routing.Rule) bool { return true }
 	mayClose := func(rule *routing.Rule) bool { return rule.Vacant || rule.Schedule() != nil }
-	for _, change := range c.edits() {
-		for _, changed := range versionsOf(change) {
-			rule := ruleOf(changed)
-			rule.ID = "" // near would leave out the other versions
-			closers := slices.Concat(s.near(c.RoutesBefore.Served, rule, mayClose), s.near(c.RoutesBefore.Replaced, rule, all))
-			for _, closer := range closers {
-				takers := []*plan.Route{changed}
-				if sameKey(closer, changed) || changed != change.Now.GetRoute() { // a third route may get the requests
-					takers = append(takers, s.near(c.RoutesAfter.Served, ruleOf(closer), all)...)
+	for _, changed := range versionsOf(change) {
+		rule := ruleOf(changed)
+		rule.ID = "" // near would leave out the other versions
+		for _, closer := range slices.Concat(s.near(s.RoutesBefore.Served, rule, mayClose), s.near(s.RoutesBefore.Replaced, rule, all)) {
+			takers := []*plan.Route{changed}
+			if sameKey(closer, changed) || changed != change.Now.GetRoute() { // a third route may get the requests
+				takers = append(takers, s.near(s.RoutesAfter.Served, ruleOf(closer), all)...)
+			}
+			for _, taker := range takers {
+				target := closer
+				if taker.InheritsAccess() {
+					target = withoutConditions(closer) // a guard also closes the requests that fail its conditions
 				}
-				s.tryClosed(closer, takers)
+				for q := range s.requirementSamples(taker, target, samplePaths(ruleOf(closer), ruleOf(taker))) {
+					q.At = s.Now
+					s.keep(s.decide(q, closer))
+				}
 			}
 		}
 	}
-	return s.found
 }
 
 // versionsOf returns the routes that a key has before and after a change, if they select requests.
@@ -69,29 +72,20 @@ func versionsOf(change plan.Change) []*plan.Route {
 	return slices.DeleteFunc(routes, func(r *plan.Route) bool { return r == nil || !selects(r) })
 }
 
-// tryClosed records each more open route that now gets a request which closer has kept closed. takers are the routes that may get
-// these requests. Each sample is made to match closer and one of them.
-func (s *sampler) tryClosed(closer *plan.Route, takers []*plan.Route) {
-	before, after := &s.RoutesBefore, &s.RoutesAfter
-	for _, taker := range takers {
-		target := closer
-		if taker.InheritsAccess() {
-			target = withoutConditions(closer) // a guard also closes the requests that fail its conditions
+// reopenedPaths finds the more open routes that get requests which were kept closed before the change.
+func reopenedPaths(c *Change) []effect {
+	s := newSampler(c)
+	for _, p := range c.samples().list {
+		from := closedBy(p.before)
+		isReported := len(s.found) > 0 && s.found[len(s.found)-1].Key == p.route.Key
+		if from == nil || isReported || p.after.Closed != selection.Open {
+			continue
 		}
-		for q := range s.requirementSamples(taker, target, samplePaths(ruleOf(closer), ruleOf(taker))) {
-			q.At = s.Now
-			from := closedBy(before.Decide(q, before.Match(q)))
-			d := after.Decide(q, after.Match(q))
-			if from == nil || d.Route == nil || d.Closed != selection.Open {
-				continue
-			}
-			to := after.Effective(d.Decision)
-			isReported := slices.ContainsFunc(s.found, func(e effect) bool { return e.Key == to.Key })
-			if !isReported && hasContent(to) && s.reopens(q, from, to) {
-				s.add(to, from, fmt.Sprintf("now serves requests that route %q has kept closed, and demands less of them", from.ID), "")
-			}
+		if to := c.RoutesAfter.Effective(p.after.Decision); hasContent(to) && s.reopens(p.Request, from, to) {
+			s.add(to, from, fmt.Sprintf("now serves requests that route %q has kept closed, and demands less of them", from.ID), "")
 		}
 	}
+	return s.found
 }
 
 // reopens reports whether the route to and its requirements demand less of a request than the route that has kept it closed.

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -120,32 +119,30 @@ func hashesOf(c *spec.Consumer) (hashes []string) {
 
 type consumerChange struct{ was, is *spec.Consumer }
 
-// boundConsumers returns the consumers that exist before and after the change, and may use only some routes.
-func (c *Change) boundConsumers() (all []consumerChange) {
-	before := c.Before.Consumers()
-	for name, is := range c.After.Consumers() {
-		if before[name] != nil && !is.MayUseAll() {
-			all = append(all, consumerChange{before[name], is})
+// boundConsumers returns the consumers that exist before and after the change, and may use only some routes. It caches them.
+func (s *sampler) boundConsumers() []consumerChange {
+	if s.consumers == nil {
+		s.consumers = new([]consumerChange)
+		before := s.Before.Consumers()
+		for name, is := range s.After.Consumers() {
+			if before[name] != nil && !is.MayUseAll() {
+				*s.consumers = append(*s.consumers, consumerChange{before[name], is})
+			}
 		}
 	}
-	return all
+	return *s.consumers
 }
 
 // lockedOut finds the consumers' requests that pass to a route which they may not use, as after a rename.
 func lockedOut(c *Change) []effect {
-	if c.Before.Counts.Restricted == 0 {
-		return nil
-	}
-	consumers := sync.OnceValue(c.boundConsumers)
-	matters := func(r *plan.Route) bool { return r.Spec.Credentials != nil }
-	loss := func(from, to *plan.Route) string {
+	s := newSampler(c)
+	return s.losses(s.checkingRoutes, func(_ sample, from, to *plan.Route) string {
 		loses := func(u consumerChange) bool { return u.was.MayUse(from.ID) && !u.is.MayUse(to.ID) }
-		if matters(from) && matters(to) && from.ID != to.ID && slices.ContainsFunc(consumers(), loses) {
+		if from.Spec.Credentials != nil && to.Spec.Credentials != nil && from.ID != to.ID && slices.ContainsFunc(s.boundConsumers(), loses) {
 			return "consumers that list only that route now receive 403"
 		}
 		return ""
-	}
-	return moveSearch{sampler: newSampler(c), matters: matters, loss: loss, selected: checkedBy}.run()
+	})
 }
 
 // withoutNewRoutes returns the consumer's new version, is, without the ids of routes that the change creates. Access to such a

@@ -18,23 +18,32 @@ import (
 // requirement is involved, or the new route has allowAnonymous. It also finds the requests that a requirement now refuses. Both
 // are strict findings.
 func changedDemands(c *Change) []effect {
-	if !hasGuards(c.Before) && c.Requirements == nil && c.RequirementsBefore == nil {
+	if !hasRestrictions(c.Before) && c.Requirements == nil && c.RequirementsBefore == nil {
 		return nil
 	}
-	s := moveSearch{sampler: newSampler(c), selected: checkedBy, reported: map[string]bool{}}
-	s.matters = func(r *plan.Route) bool { return guards(r) || c.Requirements != nil || c.RequirementsBefore != nil }
+	s := newSampler(c)
 	s.strict = true
-	s.loss, s.compare = s.possibleLoss, s.compareDemands
-	s.run()
+	reported := map[string]bool{}
+	compare := func(p sample) {
+		if from, to := s.checkingRoutes(p); from != nil && to != nil && !reported[to.Key] {
+			reported[to.Key] = s.compareDemands(p.Request, from, to)
+		}
+	}
+	for _, p := range c.samples().list {
+		compare(p)
+	}
 	for _, change := range c.edits() {
-		if now := change.Now.GetRoute(); c.RequirementsBefore != nil && now != nil {
+		if now := change.Now.GetRoute(); c.RequirementsBefore != nil && now != nil && !reported[now.Key] {
 			s.tryLeaving(c.earlierRoute(now.Key), now)
 		}
 	}
 	if c.Requirements != nil && c.affectsRequirements() {
 		for r := range c.routes(true) {
-			if s.canBeRefused(r) {
-				s.try(r, r, samplePaths(ruleOf(r), ruleOf(r)))
+			if !s.canBeRefused(r) {
+				continue
+			}
+			for q := range s.requirementSamples(r, r, samplePaths(ruleOf(r), ruleOf(r))) {
+				compare(c.decide(q, r))
 			}
 		}
 	}
@@ -53,24 +62,15 @@ func (s *sampler) canBeRefused(r *plan.Route) bool {
 	return d.Refused && hasContent(r)
 }
 
-// possibleLoss returns demandsLess if some request may have to prove less when it passes from one route to the other. It returns
-// "" if that can be ruled out without trying samples.
-func (s *sampler) possibleLoss(from, to *plan.Route) string {
-	if from.Invalid || !hasContent(to) {
-		return ""
-	}
+// mayDemandLess returns false if it needs no sample to see that, with their requirements, requests have to prove as much when they pass from
+// one route to the other.
+func (s *sampler) mayDemandLess(from, to *plan.Route) bool {
 	was, wasUniform := s.commonDemands(s.before(), from)
 	is, isUniform := s.commonDemands(s.after(), to)
-	if wasUniform && isUniform && is.unmet == nil {
-		isOwnTopic := was.required || is.required || isPublic(to)
-		if !isOwnTopic || !is.loses(was, accessrule.ReviewOfRequests) {
-			return ""
-		}
+	if wasUniform && isUniform && is.unmet == nil && !is.loses(was, accessrule.ReviewOfRequests) {
+		return false
 	}
-	if sameKey(from, to) && spec.SameRequests(from.Spec, to.Spec) && s.kindOf(from) == s.kindOf(to) && s.sameProtection(from, to) {
-		return ""
-	}
-	return demandsLess
+	return !sameKey(from, to) || !spec.SameRequests(from.Spec, to.Spec) || s.kindOf(from) != s.kindOf(to) || !s.sameProtection(from, to)
 }
 
 const demandsLess = "together with its requirements, it demands less of some requests than was demanded before"
@@ -108,8 +108,8 @@ func (s *sampler) compareDemands(q *routing.Request, from, to *plan.Route) bool 
 // tryLeaving finds a route that moves out of its requirement, for example from /admin to /backoffice. Requests for the new hosts
 // or paths had no route before, so they are compared with the requests for the old ones. old and now are the route's two
 // versions.
-func (s moveSearch) tryLeaving(old, now *plan.Route) {
-	if old == nil || s.reported[now.Key] || len(s.before().enforcedOn(old)) == 0 || s.loss(old, now) == "" {
+func (s *sampler) tryLeaving(old, now *plan.Route) {
+	if old == nil || len(s.before().enforcedOn(old)) == 0 || !hasContent(now) || !s.mayDemandLess(old, now) {
 		return
 	}
 	paths := samplePaths(ruleOf(old), ruleOf(old))

@@ -16,12 +16,9 @@ import (
 
 // exception returns that advice for some hosts, which are "" for any. kept are the other guards whose checks the exception must repeat. It
 // never advises a route without hosts against the guard of a host, because a client can send any Host.
-func (s *sampler) exception(p protectedSample, guard *plan.Route, hosts string, kept []*plan.Route) string {
+func (s *sampler) exception(p sample, guard *plan.Route, hosts string, kept []*plan.Route) string {
 	fields := s.exceptionFields(p.route, guard, kept)
-	route := fmt.Sprintf("a copy of route %q with %s and %s", p.route.ID, p.narrowerPath(), fields)
-	if p.route.Layer == plan.LayerAnnounced {
-		route = fmt.Sprintf("a route with cluster=%s, %s and %s", p.route.ID, p.narrowerPath(), fields)
-	}
+	route := p.narrowerRoute() + " and " + fields
 	addHosts := fmt.Sprintf("add %s to the hosts of route %q, or, for another application,", hosts, guard.ID)
 	switch {
 	case hosts == "" && len(guard.Spec.Hosts) > 0:
@@ -73,7 +70,7 @@ func fieldsOf(checks []plan.Check) string {
 }
 
 // otherGuards returns the checks that apply to a sample beside those of its route and of one guard, as routes that have only these.
-func (s *sampler) otherGuards(p protectedSample, guard *plan.Route) (others []*plan.Route) {
+func (s *sampler) otherGuards(p sample, guard *plan.Route) (others []*plan.Route) {
 	for other, overruled := range s.RoutesAfter.Unclosed(p.Request, p.after).GuardsWithKinds() {
 		if other != guard {
 			others = append(others, other.Without(overruled))
@@ -82,10 +79,18 @@ func (s *sampler) otherGuards(p protectedSample, guard *plan.Route) (others []*p
 	return others
 }
 
+// narrowerRoute describes a route that serves only the sample's path, in the same way as the sample's route.
+func (p sample) narrowerRoute() string {
+	if p.route.Layer == plan.LayerAnnounced {
+		return fmt.Sprintf("a route with cluster=%s, %s", p.route.ID, p.narrowerPath())
+	}
+	return fmt.Sprintf("a copy of route %q with %s", p.route.ID, p.narrowerPath())
+}
+
 // narrowerPath returns the fields with which a copy of the sample's route has only the sample's path, and serves the same there.
-func (p protectedSample) narrowerPath() string {
+func (p sample) narrowerPath() string {
 	s := p.route.Spec
-	fields := "path=" + strings.TrimSuffix(shownPath(p.Request), "/") + "/{**rest}"
+	fields := "path=" + p.pathAndBelow()
 	if s.PathRegex != "" {
 		fields += " in place of its pathRegex"
 	}
@@ -103,9 +108,14 @@ func (p protectedSample) narrowerPath() string {
 	return fields
 }
 
+// pathAndBelow returns a template for the sample's path and all paths below it.
+func (p sample) pathAndBelow() string {
+	return strings.TrimSuffix(shownPath(p.Request), "/") + "/{**rest}"
+}
+
 // isInside reports whether the sample's route itself can be an exception to a guard. The sample has the deeper path of the two routes, so
 // the route is the wider one if its own path ends before that.
-func (p protectedSample) isInside(guard *plan.Route) bool {
+func (p sample) isInside(guard *plan.Route) bool {
 	r, own := p.route, ruleOf(p.route)
 	fixed := xslices.Without(own.Path.Segments, func(s spec.Segment) bool { return s.Kind == spec.CatchAll })
 	isDeeper := len(spec.Path(shownPath(p.Request)).Template().Segments) <= len(fixed)

@@ -1,11 +1,9 @@
 package analysis
 
 import (
-	"fmt"
 	"slices"
 
 	"grapevine/gateway/plan"
-	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/routing"
 )
 
@@ -55,31 +53,4 @@ func (s *sampler) tryConflict(r, guard *plan.Route) {
 // conflictEffect returns the finding for a route whose copy with the restrictions of its guard is invalid. The last argument is that copy.
 func conflictEffect(r, guard, both *plan.Route) effect {
 	return keyEffect(r.Key, "some requests get 503, because "+both.Problem, guard.Key)
-}
-
-// leftReservations finds the routes that publish the paths of a private route because they lose inheritAccess. With that field, a
-// route gets no requests for such paths on the default listeners.
-func leftReservations(c *Change) []effect {
-	s := newSampler(c)
-	before, after := &c.RoutesBefore, &c.RoutesAfter
-	isPrivate := func(rule *routing.Rule) bool { return len(routeOf(rule).Spec.Listeners) > 0 }
-	for _, change := range c.edits() {
-		old, now := change.Old.GetRoute(), change.Now.GetRoute()
-		if old == nil || now == nil {
-			continue
-		}
-		if !old.Spec.InheritAccess || now.InheritsAccess() || !hasContent(now) {
-			continue
-		}
-		own := ruleOf(now)
-		for _, private := range slices.Concat(s.near(before.Served, own, isPrivate), s.near(before.Replaced, own, isPrivate)) {
-			for q := range s.requests(now, private, samplePaths(own, ruleOf(private))...) {
-				if before.Decide(q, before.Match(q)).Closed == selection.Reserved && sameKey(checkedBy(after, q), now) {
-					s.add(now, private, fmt.Sprintf("now serves paths that route %q has reserved for other listeners", private.ID), "")
-					break
-				}
-			}
-		}
-	}
-	return s.found
 }

@@ -26,7 +26,7 @@ func inheritedAccess(c *Change) (found []effect) {
 	s := newSampler(c)
 	type pair struct{ route, guard *plan.Route }
 	reported, isRefused := map[pair]bool{}, map[*plan.Route]bool{}
-	for _, p := range c.protectedSamples().list {
+	for _, p := range c.samples().list {
 		guard := p.newGuard(c)
 		if guard == nil || reported[pair{p.route, guard}] {
 			continue
@@ -57,7 +57,7 @@ func closedByFiles(c *Change) (found []effect) {
 		return nil
 	}
 	s := newSampler(c)
-	for _, p := range c.protectedSamples().list {
+	for _, p := range c.samples().list {
 		isReported := len(found) > 0 && found[len(found)-1].Key == p.route.Key // the samples are sorted by route
 		if !isReported && p.isClosedOnNamedHost() && (p.route.Layer == plan.LayerStatic || p.after.Guard.Layer == plan.LayerStatic) {
 			found = append(found, s.inheritance(p))
@@ -67,23 +67,23 @@ func closedByFiles(c *Change) (found []effect) {
 }
 
 // newGuard returns the route that closes the sample, or its guard if that binds it, unless that was so before the change.
-func (p protectedSample) newGuard(c *Change) *plan.Route {
+func (p sample) newGuard(c *Change) *plan.Route {
 	wasSame := p.before.Route != nil && p.before.Route.Key == c.earlierKey(p.route.Key) && p.before.Closed == p.after.Closed
-	wasGuard := func(old *plan.Route) bool { return old.Key == c.earlierKey(p.guard.Key) }
+	wasGuard := func(old *plan.Route) bool { return old.Key == c.earlierKey(p.other.Key) }
 	switch {
 	case wasSame && (p.after.Closed != selection.Open || slices.ContainsFunc(slices.Collect(p.before.Guards()), wasGuard)):
 		return nil
 	case p.after.Closed == selection.Protected:
 		return p.after.Guard
-	case p.after.Closed == selection.Open && slices.Contains(slices.Collect(p.after.Guards()), p.guard):
-		return p.guard
+	case p.after.Closed == selection.Open && slices.Contains(slices.Collect(p.after.Guards()), p.other):
+		return p.other
 	}
 	return nil
 }
 
 // inheritance returns the finding that says what clients get for a sample because of its guard, with the remedy.
-func (s *sampler) inheritance(p protectedSample) effect {
-	guard, hosts := p.guard, s.hostsLike(p)
+func (s *sampler) inheritance(p sample) effect {
+	guard, hosts := p.other, s.hostsLike(p)
 	place := placeOn(p.Request, hosts)
 	var text string
 	switch {
@@ -104,18 +104,18 @@ func (s *sampler) inheritance(p protectedSample) effect {
 }
 
 // hostsLike names the host of a sample, and the other hosts of its route on which the same is new for its path.
-func (s *sampler) hostsLike(p protectedSample) string {
+func (s *sampler) hostsLike(p sample) string {
 	if len(p.Host) == 0 || len(p.route.Spec.Hosts) < 2 {
 		return shownHost(p.Request)
 	}
-	list := s.protectedSamples().list
-	first, _ := slices.BinarySearchFunc(list, p.route.Key, func(other protectedSample, key string) int { return cmp.Compare(other.route.Key, key) })
+	list := s.samples().list
+	first, _ := slices.BinarySearchFunc(list, p.route.Key, func(other sample, key string) int { return cmp.Compare(other.route.Key, key) })
 	hosts := []string{shownHost(p.Request)}
 	for _, other := range list[first:] {
 		if other.route != p.route {
 			break
 		}
-		isSame := other.guard == p.guard && other.after.Closed == p.after.Closed && bytes.Equal(other.Path, p.Path)
+		isSame := other.other == p.other && other.after.Closed == p.after.Closed && bytes.Equal(other.Path, p.Path)
 		if isSame && (s.all || other.newGuard(s.Change) != nil) {
 			hosts = append(hosts, shownHost(other.Request))
 		}
@@ -125,7 +125,7 @@ func (s *sampler) hostsLike(p protectedSample) string {
 
 // closingGuard returns the route that closes a sample. Of several sites that protect its path, it prefers one that has another host of
 // the sample's route.
-func (s *sampler) closingGuard(p protectedSample) *plan.Route {
+func (s *sampler) closingGuard(p sample) *plan.Route {
 	if !isOfOtherHost(p.after.Guard, p.Request) {
 		return p.after.Guard
 	}
@@ -185,7 +185,7 @@ func ProtectedRoutes(c Change) []string {
 			continue
 		}
 		own := service.Rules(service)[0]
-		if s.near(c.RoutesAfter.Served, own, func(rule *routing.Rule) bool { return isStoredGuard(routeOf(rule)) && own.Opens(rule) }) != nil {
+		if s.near(c.RoutesAfter.Served, own, func(rule *routing.Rule) bool { return isStoredRestriction(routeOf(rule)) && own.Opens(rule) }) != nil {
 			keys = append(keys, service.Key)
 		}
 	}
@@ -237,7 +237,7 @@ type Inheritance struct {
 func Inherited(c Change) (found []Inheritance) {
 	c.findChanges()
 	s := newSampler(&c)
-	for _, p := range c.protectedSamples().list {
+	for _, p := range c.samples().list {
 		guard := p.newGuard(&c)
 		if guard == nil {
 			continue

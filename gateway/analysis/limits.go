@@ -9,8 +9,8 @@ import (
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/plan/selection"
-	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
+	"grapevine/internal/base/xslices"
 )
 
 // maxQuotaNotices is the number at which plan.QuotaNotices stops searching.
@@ -39,57 +39,34 @@ func leftQuotas(c *Change) []effect {
 	if !c.Before.HasPolicies() {
 		return nil
 	}
-	loss := func(from, to *plan.Route) string {
+	s := newSampler(c)
+	served := func(p sample) (from, to *plan.Route) {
+		if p.before.Route == nil || p.before.Closed != selection.Open || p.after.Closed != selection.Open || !hasContent(p.route) {
+			return nil, nil
+		}
+		return c.RoutesBefore.Effective(p.before.Decision), c.RoutesAfter.Effective(p.after.Decision)
+	}
+	return s.losses(served, func(p sample, from, to *plan.Route) string {
 		was, is := from.Spec, to.Spec
 		exemptsMore := is.UnlimitedClients != nil && !slices.Equal(is.UnlimitedClients, was.UnlimitedClients)
 		forgetsCallers := (was.Credentials != nil && is.Credentials == nil) || (from.Tokens != nil && to.Tokens == nil) || (was.ForwardAuth != nil && is.ForwardAuth == nil)
-		for _, name := range c.Before.QuotasOf(from) {
-			ends := !sameKey(from, to) && (exemptsMore || !slices.Contains(c.After.QuotasOf(to), name)) // plan.QuotaNotices has the edits
-			if hasContent(to) && (ends || (forgetsCallers && c.Before.Policy(name).By == "caller")) {
-				return fmt.Sprintf("the quota of policy %s no longer limits or counts all these requests", name)
+		counted, counting := countingRoutes(p.before), countingRoutes(p.after)
+		for _, old := range counted {
+			isEdited := slices.ContainsFunc(counting, func(r *plan.Route) bool { return sameKey(r, old) }) // plan.QuotaNotices reports that
+			for _, name := range c.Before.QuotasOf(old) {
+				counts := slices.ContainsFunc(counting, func(r *plan.Route) bool { return slices.Contains(c.After.QuotasOf(r), name) })
+				if (!isEdited && (exemptsMore || !counts)) || (forgetsCallers && c.Before.Policy(name).By == "caller") {
+					return fmt.Sprintf("the quota of policy %s no longer limits or counts all these requests", name)
+				}
 			}
 		}
 		return ""
-	}
-	search := moveSearch{sampler: newSampler(c), matters: c.Before.HasQuota, loss: loss, selected: countedBy, reported: map[string]bool{}}
-	found := search.run()
-	// A route's quota by caller may depend on the authentication of a route that protects its path.
-	var inherited []effect
-	for _, p := range c.protectedSamples().list {
-		isOpen := p.before.Closed == selection.Open && p.after.Closed == selection.Open
-		if !isOpen || p.before.Guard == nil || !sameKey(p.before.Route, p.route) || search.reported[p.route.Key] {
-			continue
-		}
-		if text := loss(c.RoutesBefore.Effective(p.before.Decision), c.RoutesAfter.Effective(p.after.Decision)); text != "" {
-			search.reported[p.route.Key] = true
-			inherited = append(inherited, keyEffect(p.route.Key, text, p.before.Guard.Key))
-		}
-	}
-	if c.Before.Counts.Inheriting == 0 {
-		return append(found, inherited...)
-	}
-	// A route with inheritAccess can have quotas of its own beside those that it inherits.
-	search.selected = func(t *selection.Table, q *routing.Request) *plan.Route {
-		d := t.Decide(q, t.Match(q))
-		inherits := d.Route != nil && d.Closed == selection.Open && d.Route.Spec.InheritAccess
-		switch {
-		case inherits && t.Plan.HasQuota(d.Route):
-			return d.Route
-		case t.Plan == c.Before: // the first search has tried it
-			return nil
-		}
-		return countedBy(t, q)
-	}
-	return append(search.run(), inherited...)
+	})
 }
 
-// countedBy returns the route whose quota counts a request. That is usually the result of checkedBy. But an announced route also
-// inherits the quota of a route that has no checks.
-func countedBy(t *selection.Table, q *routing.Request) *plan.Route {
-	if metered := t.Decide(q, t.Match(q)).Quota; metered != nil && t.Plan.HasQuota(metered) {
-		return metered
-	}
-	return checkedBy(t, q)
+// countingRoutes returns the routes whose quotas count the requests of a decision.
+func countingRoutes(d selection.Result) []*plan.Route {
+	return xslices.Except([]*plan.Route{d.Route, d.Quota}, nil)
 }
 
 // uncountedHeader finds a rate limit by a header that the gateway sets only after it has counted the request.

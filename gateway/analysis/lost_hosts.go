@@ -80,12 +80,20 @@ func removedHosts(old, now *plan.Route) []spec.Host {
 
 // servedBy returns the route that gets a request, or nil if there is none or it refuses all such requests.
 func servedBy(t *selection.Table, q *routing.Request) *plan.Route {
-	d := t.Decide(q, t.Match(q))
-	guardRefuses := d.Guard != nil && closes(d.Guard)
-	if d.Closed != selection.Open || guardRefuses || !serves(d.Route) {
-		return nil
+	if d := t.Decide(q, t.Match(q)); isServed(d) {
+		return d.Route
 	}
-	return d.Route
+	return nil
+}
+
+// isServed reports whether a route gets the requests of a decision, and no route refuses them all.
+func isServed(d selection.Result) bool {
+	for guard, overruled := range d.GuardsWithKinds() {
+		if closes(guard) && overruled&plan.Who == 0 {
+			return false
+		}
+	}
+	return d.Closed == selection.Open && serves(d.Route)
 }
 
 // serves reports whether r is a valid route that doesn't respond with a fixed error. r may be nil.

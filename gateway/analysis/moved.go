@@ -1,12 +1,10 @@
 package analysis
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
 	"grapevine/gateway/plan"
-	"grapevine/gateway/plan/selection"
 	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/xslices"
@@ -39,101 +37,136 @@ func (s *sampler) near(trie *routing.Trie, rule *routing.Rule, counts func(*rout
 	return slices.Compact(routes)
 }
 
-// moveSearch finds the requests that lose something, such as a check or a quota, because a change moves them to another route or
-// to another version of their route. For example, deleting a protected /admin/{**rest} moves its requests to an open catch-all.
-//
-// The search pairs each changed route with the routes that overlap it, and routes sample requests before and after the change.
-// The rule that uses it supplies the functions.
-type moveSearch struct {
-	*sampler
-	// matters reports whether a route from before the change has anything that its requests could lose.
-	matters func(*plan.Route) bool
-	// loss describes what a request loses by moving between two routes. It returns "" if that is nothing.
-	loss func(from, to *plan.Route) string
-	// selected returns the route that counts for a request in a table, such as the route whose checks apply.
-	selected func(*selection.Table, *routing.Request) *plan.Route
-	// leavesRequired means that the requests that a requirement selects are skipped, because changedDemands compares them.
-	leavesRequired bool
-	// compare, if set, judges each sample in place of loss. It records the finding itself, and reports whether there is one.
-	compare  func(q *routing.Request, from, to *plan.Route) bool
-	reported map[string]bool // the keys of the routes that already have a finding
-}
-
-// run returns at most one finding for each route that gets such requests.
-func (s moveSearch) run() []effect {
-	if s.reported == nil {
-		s.reported = map[string]bool{}
-	}
-	hasServices := s.Before.Counts.Inheriting > 0
-	for range s.Before.View.Under(plan.InstancePrefix) {
-		hasServices = true
-		break
+// sampleMoves adds the requests that a change may pass to another route, or to another version of their route. For example, deleting a
+// protected /admin/{**rest} passes its requests to a catch-all.
+func (s *sampler) sampleMoves() {
+	hasRules := hasRestrictions(s.Before) || s.Before.HasPolicies() || s.Before.Settings.Tenancy != nil
+	if !hasRules && s.Requirements == nil && s.RequirementsBefore == nil {
+		return
 	}
 	for _, change := range s.edits() {
 		if s.work == 0 {
-			break
+			return
 		}
 		old, now := change.Old.GetRoute(), change.Now.GetRoute()
 		was, is := ruleOf(old), ruleOf(now)
-		stays := false
-		if was != nil && is != nil {
-			s.tryPair(old, now)
-			stays = old.Layer == now.Layer && !old.Spec.IsScheduled() && !now.Spec.IsScheduled() && spec.SameRequests(old.Spec, now.Spec)
-			stays = stays && old.Spec.InheritAccess == now.Spec.InheritAccess
-		}
-		if was != nil && was.InheritAccess {
-			s.tryGuards(old)
-		}
-		if old != nil && !stays && s.matters(old) {
-			for _, to := range s.near(s.RoutesAfter.Served, was, was.Opens) {
-				s.tryPair(old, to)
-			}
-		}
+		stays := was != nil && is != nil && selectsAlike(old, now)
+		s.samplePair(old, now)
+		s.sampleClosedPaths(change)
 		if !stays {
-			for _, from := range s.near(s.RoutesBefore.Served, is, func(r *routing.Rule) bool { return s.matters(routeOf(r)) && is.Opens(r) }) {
-				s.tryPair(from, now)
+			for _, to := range s.near(s.RoutesAfter.Served, was, was.Opens) {
+				s.samplePair(old, to)
+			}
+			for _, from := range s.near(s.RoutesBefore.Served, is, is.Opens) {
+				s.samplePair(from, now)
 			}
 		}
-		if hasServices && (!stays || s.loss(old, now) != "") {
-			s.tryServices(was)
-			s.tryServices(is)
+		if !stays || s.hasMoved(old, now) || change.Old == change.Now {
+			s.sampleOtherHosts(now)
+		}
+		if was != nil && (was.InheritAccess || !stays || restricts(old) || s.Before.HasQuota(old)) {
+			s.sampleInheritance(old)
+		}
+		if is != nil && !stays {
+			s.sampleInheritance(now)
 		}
 	}
-	return s.found
-}
-
-// tryPair tries requests that both routes may match, unless these would lose nothing by moving.
-func (s moveSearch) tryPair(from, to *plan.Route) {
-	mayLoseToken := from.Key != to.Key && from.NeedsToken() && to.Kinds()&plan.Who == 0 && s.After.Counts.Restricted > 0 // to the check of a guard
-	if s.work > 0 && !s.reported[to.Key] && (s.loss(from, to) != "" || mayLoseToken) {
-		s.try(from, to, samplePaths(ruleOf(from), ruleOf(to)))
+	for _, key := range s.routesOfRemappedTenants() {
+		s.samplePair(s.Before.Results.Get(key).GetRoute(), s.After.Results.Get(key).GetRoute())
 	}
 }
 
-// tryGuards tries the requests for which old, the earlier version of a route with inheritAccess, may have inherited the checks of
-// a guard.
-func (s moveSearch) tryGuards(old *plan.Route) {
-	own := ruleOf(old)
-	for _, guard := range s.near(s.RoutesBefore.Served, own, func(r *routing.Rule) bool { return r.Restricted }) {
-		paths := samplePaths(own, ruleOf(guard))
-		s.try(old, guard, paths)
-		s.try(old, withoutConditions(guard), paths)
-	}
+// selectsAlike reports whether two versions of a route get the same requests.
+func selectsAlike(old, now *plan.Route) bool {
+	isScheduled := old.Spec.IsScheduled() || now.Spec.IsScheduled()
+	return old.Layer == now.Layer && !isScheduled && spec.SameRequests(old.Spec, now.Spec) && old.Spec.InheritAccess == now.Spec.InheritAccess
 }
 
-// tryServices tries the requests of the routes that inherit access and overlap a changed rule, which may be nil. These routes
-// haven't changed, but they inherit their checks from the route that would otherwise get the request, and that may have.
-func (s moveSearch) tryServices(changed *routing.Rule) {
-	for _, service := range s.near(s.RoutesBefore.Served, changed, (*routing.Rule).Inherits) {
-		own := ruleOf(service)
-		paths := samplePaths(own, changed)
-		s.try(service, withoutConditions(routeOf(changed)), paths) // a guard also checks the requests that fail its conditions
-		guarding := s.near(s.RoutesBefore.Served, own, func(r *routing.Rule) bool { return s.matters(routeOf(r)) })
-		if len(guarding) > 0 {
-			s.try(service, routeOf(changed), paths)
+// samplePair adds requests that the route from may have had, and that the route to may get. Either may be nil.
+func (s *sampler) samplePair(from, to *plan.Route) {
+	if from == nil || to == nil || !selects(from) || !selects(to) || !s.mayLose(from, to) {
+		return
+	}
+	s.sample(to, from, samplePaths(ruleOf(from), ruleOf(to)))
+	isSameWay := sameKey(from, to) && s.kindOf(from).paths == s.kindOf(to).paths // sampleProtectedPaths has these
+	if !isSameWay && s.RoutesBefore.MeetsGuards(from) {
+		for _, guard := range s.guardsAmong(s.RoutesBefore.Around(s.Before, from)) {
+			if ruleOf(to).Outline().Overlaps(guard.FoldedRule(false).Outline()) || from.ChangesPath() || guard.ChangesPath() {
+				s.sample(to, guardedBy(from, guard), guardedPaths(from, guard))
+			}
 		}
-		for _, behind := range guarding {
-			s.try(behind, routeOf(changed), append(samplePaths(own, ruleOf(behind)), paths...))
+	}
+}
+
+// guardedBy returns a copy of r whose samples also have the hosts, methods and other conditions of a guard.
+func guardedBy(r, guard *plan.Route) *plan.Route {
+	both, own, other := new(*r), new(*r.Spec), guard.Spec
+	own.Hosts = append(either(own.Hosts, nil), xslices.First(other.Hosts, sampledHosts)...)
+	own.Clients = append(either(own.Clients, nil), xslices.First(other.Clients, 1)...)
+	own.Methods, own.Headers, own.Query = slices.Concat(own.Methods, other.Methods), slices.Concat(own.Headers, other.Headers), slices.Concat(own.Query, other.Query)
+	both.Spec = own
+	return both
+}
+
+// mayLose returns false if it needs no sample to see that requests lose nothing by passing from one route to another.
+func (s *sampler) mayLose(from, to *plan.Route) bool {
+	if s.work == 0 || !hasContent(to) {
+		return false
+	}
+	keepsChecks := from.HasCheck() && !closes(from) && s.checksOf(from) == s.checksOf(to) && (sameKey(from, to) || len(s.boundConsumers()) == 0)
+	hasRequirements := s.Requirements != nil || s.RequirementsBefore != nil
+	return (restricts(from) && !keepsChecks) || s.RoutesBefore.MeetsGuards(from) || s.Before.HasQuota(from) ||
+		s.Before.NeedsTenant(from.Spec) || s.mayShare(from, to) || (hasRequirements && s.mayDemandLess(from, to))
+}
+
+// sample adds the requests for r and another route with some paths.
+func (s *sampler) sample(r, other *plan.Route, paths []string) {
+	for q := range s.requirementSamples(r, other, paths) {
+		s.keep(s.decide(q, other))
+	}
+}
+
+// sampleOtherHosts adds the requests with which a client avoids a restricted route by sending another host, for which r forwards them to the
+// same backend. r may be nil.
+func (s *sampler) sampleOtherHosts(r *plan.Route) {
+	if r == nil || !r.HasContent() || r.StatesAccess() {
+		return
+	}
+	own := ruleOf(r)
+	isAvoided := func(rule *routing.Rule) bool {
+		other := routeOf(rule)
+		return len(rule.Hosts) > 0 && !slices.Equal(rule.Hosts, own.Hosts) && restricts(other) && s.reachesOldBackend(other, r) && s.dropsCheck(other, r)
+	}
+	for _, other := range s.near(s.RoutesBefore.Served, own, isAvoided) {
+		anyHost := new(*other)
+		anyHost.Spec = new(*other.Spec)
+		anyHost.Spec.Hosts = nil
+		for q := range s.requirementSamples(r, anyHost, samplePaths(own, ruleOf(other))) {
+			s.keep(s.decide(q, other))
+		}
+	}
+}
+
+// sampleInheritance adds the requests of services and routes with inheritAccess that overlap a version of a changed route. They get the
+// restrictions of the route that would otherwise have the request, even if it fails that route's conditions.
+func (s *sampler) sampleInheritance(changed *plan.Route) {
+	rule := ruleOf(changed)
+	heirs := s.near(s.RoutesBefore.Served, rule, func(other *routing.Rule) bool { return other.Inherits() && other.Opens(rule) })
+	if rule.InheritAccess {
+		heirs = append(heirs, changed)
+	}
+	for _, heir := range heirs {
+		own := ruleOf(heir)
+		isLent := func(other *routing.Rule) bool {
+			r := routeOf(other)
+			return !other.Announced && (restricts(r) || s.Before.HasQuota(r)) && other.Outline().Overlaps(rule.Outline())
+		}
+		lenders := s.near(s.RoutesBefore.Served, own, isLent)
+		for _, lender := range lenders {
+			paths := slices.Concat(samplePaths(own, ruleOf(lender)), samplePaths(own, rule))
+			s.sample(heir, withoutConditions(changed), paths)
+			s.sample(heir, changed, paths)
+			s.sample(heir, lender, paths)
 		}
 	}
 }
@@ -146,39 +179,33 @@ func withoutConditions(r *plan.Route) *plan.Route {
 	return &bare
 }
 
-// try routes the samples for two routes and these paths before and after the change, and records what each sample loses.
-func (s moveSearch) try(a, b *plan.Route, paths []string) {
-	samples := s.requests(b, a, paths...)
-	needsExceptions := s.leavesRequired && s.Requirements != nil // a requirement may cover all plain samples, but not its exceptPaths
-	if s.compare != nil || needsExceptions {
-		samples = s.requirementSamples(b, a, paths)
-	}
-	for q := range samples {
-		from, to := s.selected(&s.RoutesBefore, q), s.selected(&s.RoutesAfter, q)
-		if from == nil || to == nil || s.reported[to.Key] {
+// losses returns a finding for each route whose samples lose something, such as a check or a quota. routes returns what counts for a sample
+// before and after the change, and loss describes what it loses, or returns "".
+func (s *sampler) losses(routes func(sample) (from, to *plan.Route), loss func(p sample, from, to *plan.Route) string) (found []effect) {
+	reported := map[string]bool{}
+	for _, p := range s.samples().list {
+		from, to := routes(p)
+		if from == nil || to == nil || reported[to.Key] || (restricts(from) && isVacant(from)) { // reopenedPaths reports a stopped service
 			continue
 		}
-		if s.compare != nil {
-			s.reported[to.Key] = s.compare(q, from, to)
+		problem := loss(p, from, to)
+		if problem == "" {
 			continue
 		}
-		switch problem := s.loss(from, to); {
-		case problem == "":
-		case guards(from) && isVacant(from): // reopenedPaths reports it
-		case s.leavesRequired && s.demandsOn(s.after(), to, q).required:
-			if problem == lostTenant || problem == furtherConsumers {
-				s.record(keyEffect(to.Key, problem).as(demandsReduced))
-			}
-		default:
-			problem += ", such as " + placeOf(q)
-			if from.Key != to.Key {
-				problem = fmt.Sprintf("takes requests from route %q: %s", from.ID, problem)
-			}
-			s.reported[to.Key] = true
-			if guard := s.After.Results.Get(to.Key).GetRoute(); guard != nil && guard.RespondsItself() { // it may only lend its checks
-				to = cmp.Or(s.RoutesAfter.Decide(q, s.RoutesAfter.Match(q)).Route, to)
-			}
-			s.add(to, from, problem, "")
+		reported[to.Key] = true
+		if lender := s.After.Results.Get(to.Key).GetRoute(); lender != nil && lender.RespondsItself() {
+			to = p.route
 		}
+		problem += ", such as " + placeOf(p.Request)
+		if from.Key != to.Key {
+			problem = fmt.Sprintf("takes requests from route %q: %s", from.ID, problem)
+		}
+		found = append(found, keyEffect(to.Key, problem, xslices.Except([]string{from.Key}, to.Key)...))
 	}
+	return found
+}
+
+// checkingRoutes returns the results of checkedBy for a sample before and after the change.
+func (s *sampler) checkingRoutes(p sample) (from, to *plan.Route) {
+	return s.checking(&s.RoutesBefore, p.before), s.checking(&s.RoutesAfter, p.after)
 }

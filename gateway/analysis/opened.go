@@ -5,28 +5,27 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"grapevine/gateway/auth/accessrule"
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
 )
 
-// guards reports whether r is a guard: it restricts access, needs a token, or refuses its requests.
-func guards(r *plan.Route) bool { return r.Restricted || r.NeedsToken() || closes(r) }
+// restricts reports whether r is a restricting route: it restricts access, needs a token, or refuses its requests.
+func restricts(r *plan.Route) bool { return r.Restricted || r.NeedsToken() || closes(r) }
 
-// hasGuards reports whether a plan may have a guard. If it has none, the searches for bypasses are skipped.
-func hasGuards(p *plan.Plan) bool {
+// hasRestrictions reports whether a plan may have a restricting route. If it has none, the searches for bypasses are skipped.
+func hasRestrictions(p *plan.Plan) bool {
 	return p.Counts.Generated+p.Counts.Refusing > 0 || protectsBackends(p)
 }
 
 // protectsBackends reports whether a configured or announced route has access rules.
 func protectsBackends(p *plan.Plan) bool {
-	if p.Counts.Restricted+p.Counts.Guarding > 0 {
+	if p.Counts.Restricted+p.Counts.Rejecting > 0 {
 		return true
 	}
 	for key := range p.Results.Under(plan.InstancePrefix) { // the counts leave out announced routes
-		if r := p.Results.Get(plan.RoutePrefix + plan.IDOf(key)).GetRoute(); r != nil && guards(r) {
+		if r := p.Results.Get(plan.RoutePrefix + plan.IDOf(key)).GetRoute(); r != nil && restricts(r) {
 			return true
 		}
 	}
@@ -41,33 +40,43 @@ const (
 
 // openedRequests finds the routes that serve requests which were refused before.
 func openedRequests(c *Change) []effect {
-	if !hasGuards(c.Before) && !c.Before.NeedsTenant(noChecks.Route) {
-		return nil
-	}
 	s := newSampler(c)
-	consumers := sync.OnceValue(c.boundConsumers)
-	matters := func(r *plan.Route) bool { return guards(r) || c.Before.NeedsTenant(r.Spec) }
-	loss := func(from, to *plan.Route) string {
-		if !matters(from) || !hasContent(to) {
-			return ""
+	var strict []effect
+	found := s.losses(s.checkingRoutes, func(p sample, from, to *plan.Route) string {
+		problem := s.lostCheck(from, to)
+		if problem == "" || s.Requirements == nil || !s.demandsOn(s.after(), to, p.Request).required {
+			return problem
 		}
-		stays := c.After.Results.Get(from.Key).GetRoute() == from
-		isBypass := c.Before.Results.Get(to.Key) == nil && c.earlierRoute(to.Key) == nil && s.undercuts(to, from) // bypasses reports it
-		switch {
-		case stays && (isPublic(to) || isBypass):
-		case sameKey(from, to) && spec.Unenforced(from.Spec, to.Spec) != nil && !s.keepsDemands(from, to): // RestrictionEnded reports it
-		case closes(from):
-			return fmt.Sprintf("the status %d is no longer enforced", from.Spec.Respond.Status)
-		case s.dropsCheck(from, to):
-			return describeLoss(s.checksOf(from).Checks(), s.checksOf(to).Checks())
-		case c.after().ownDemands(to).loses(c.before().ownDemands(from), accessrule.Tenant):
-			return lostTenant
-		case from.Spec.Credentials != nil && from.ID != to.ID && slices.ContainsFunc(consumers(), func(u consumerChange) bool { return u.is.MayUse(to.ID) && !u.was.MayUse(from.ID) }):
-			return furtherConsumers
+		if problem == lostTenant || problem == furtherConsumers { // changedDemands compares the other demands
+			strict = append(strict, keyEffect(to.Key, problem).as(demandsReduced))
 		}
 		return ""
+	})
+	return append(found, strict...)
+}
+
+// lostCheck describes what requests no longer have to prove when they pass from one route to another. It returns "" if that is nothing, or
+// if another rule reports it.
+func (s *sampler) lostCheck(from, to *plan.Route) string {
+	if !(restricts(from) || s.Before.NeedsTenant(from.Spec)) || !hasContent(to) {
+		return ""
 	}
-	return moveSearch{sampler: s, matters: matters, loss: loss, selected: checkedBy, leavesRequired: true}.run()
+	stays := s.After.Results.Get(from.Key).GetRoute() == s.Before.Results.Get(from.Key).GetRoute() && !sameKey(from, to)
+	isBypass := s.Before.Results.Get(to.Key) == nil && s.earlierRoute(to.Key) == nil && s.undercuts(to, from) // bypasses reports it
+	mayUseMore := func(u consumerChange) bool { return u.is.MayUse(to.ID) && !u.was.MayUse(from.ID) }
+	switch {
+	case stays && (isPublic(to) || isBypass):
+	case sameKey(from, to) && spec.Unenforced(from.Spec, to.Spec) != nil && !s.keepsDemands(from, to): // RestrictionEnded reports it
+	case closes(from):
+		return fmt.Sprintf("the status %d is no longer enforced", from.Spec.Respond.Status)
+	case s.dropsCheck(from, to):
+		return describeLoss(s.checksOf(from).Checks(), s.checksOf(to).Checks())
+	case s.after().ownDemands(to).loses(s.before().ownDemands(from), accessrule.Tenant):
+		return lostTenant
+	case from.Spec.Credentials != nil && from.ID != to.ID && slices.ContainsFunc(s.boundConsumers(), mayUseMore):
+		return furtherConsumers
+	}
+	return ""
 }
 
 // dropsCheck reports whether the route to lacks a check that the route from has. Adding a user's password to a route doesn't

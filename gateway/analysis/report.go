@@ -40,10 +40,10 @@ func Of(code string, faults ...spec.Fault) Report {
 // report converts what a rule has found into results with the rule's code, severity and remedy.
 func (r rule) report(found []effect) (report Report) {
 	for _, e := range found {
-		f := finding.Finding{Code: r.code, Severity: r.severity, Keys: append([]string{e.Key}, e.others...), Remedy: cmp.Or(e.remedy, r.remedy)}
-		if e.code != "" {
-			f.Code, f.Severity = e.code, finding.Info
-			f.Remedy = e.remedy
+		f := finding.Finding{Code: cmp.Or(e.code, r.code), Severity: cmp.Or(e.severity, r.severity), Keys: append([]string{e.Key}, e.others...)}
+		f.Remedy, f.Opens = e.remedy, e.opens
+		if e.code == "" {
+			f.Remedy = cmp.Or(e.remedy, r.remedy)
 		}
 		report = append(report, NewResult(f, e.Fault))
 	}
@@ -55,10 +55,10 @@ func (r rule) report(found []effect) (report Report) {
 func (r Report) withoutRepeated() Report {
 	warned := map[[2]string]bool{}
 	for _, f := range r {
-		switch f.Code {
-		case RestrictionEnded, RestrictionBypassed, requestsOpened:
+		switch {
+		case OpensAccess(f.Finding):
 			warned[[2]string{demandsReduced, f.Keys[0]}] = true
-		case requirementRefuses:
+		case f.Code == requirementRefuses:
 			warned[[2]string{requestsUnserved, f.Keys[0]}] = true
 		}
 	}

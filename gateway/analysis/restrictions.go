@@ -76,7 +76,7 @@ func (s *sampler) isHarmless(f spec.Fault, old, now *plan.Route, isSplit bool) b
 	case "ipAllowList":
 		return true
 	case "listeners":
-		return !guards(old) && slices.Contains(old.Spec.ServedOn(), spec.ListenerHTTP)
+		return !restricts(old) && slices.Contains(old.Spec.ServedOn(), spec.ListenerHTTP)
 	case "methods": // samples can't show that no request leaves a changed path or condition
 		whole := *now.Spec
 		whole.Methods = old.Spec.Methods

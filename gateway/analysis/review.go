@@ -14,25 +14,17 @@ import (
 // Review returns the findings that are new with a change. If codes are given, it runs only their rules.
 func Review(c Change, codes ...string) Report {
 	c.findChanges()
-	selects := func(code string) bool { return codes == nil || code == NotReviewed || slices.Contains(codes, code) }
-	report := c.run(func(r rule) bool { return selects(r.code) })
-	if selects(requestsOpened) && !c.isDone() {
-		found, gaveUp := openings(&c)
-		report = report.withOpenings(found)
-		if gaveUp {
-			report = append(c.unreviewed(), slices.DeleteFunc(report, func(f Result) bool { return f.Code == NotReviewed })...)
-		}
-	}
-	return slices.DeleteFunc(report, func(f Result) bool { return !selects(f.Code) }).withoutRepeated()
+	selects := func(code string) bool { return codes == nil || slices.Contains(codes, code) }
+	return c.run(func(r rule) bool { return selects(r.code) }).withOneRefusal().withoutRepeated()
 }
 
 const tooManyRoutes = "the review is unfinished, because there are too many routes to compare: make the change in several steps"
 
-// unreviewed returns the finding for an unfinished search for openings. It is critical only if the budget has ended that
-// search, so that a slow node refuses nothing.
+// unreviewed returns the finding for an unfinished review. It is critical only if the budget has ended the search for samples, so that a
+// slow node refuses nothing.
 func (c *Change) unreviewed() Report {
 	report := Of(NotReviewed, spec.Fault{Problem: tooManyRoutes})
-	if !c.isDone() {
+	if !c.all && c.sampled != nil && c.sampled.gaveUp && !c.isDone() {
 		report[0].Severity = finding.Critical
 	}
 	return report
@@ -51,7 +43,7 @@ func (c *Change) run(selects func(rule) bool) (report Report) {
 		report = append(report, r.report(found)...)
 	}
 	if c.unfinished {
-		report = append(Of(NotReviewed, spec.Fault{Problem: tooManyRoutes}), report...)
+		report = append(c.unreviewed(), report...)
 	} else if c.strictUnfinished {
 		const problem = "the search for strict findings is unfinished, because there are too many routes to compare: make the change in several steps"
 		report = append(Of(demandsReduced, spec.Fault{Problem: problem}), report...)
@@ -83,7 +75,7 @@ func (c *Change) newIn(r rule, found []effect) []effect {
 	opposite.changes, opposite.linter = nil, nil
 	opposite.RequirementsBefore = c.Requirements
 	opposite.edited, opposite.renamed = nil, nil
-	opposite.protected = nil
+	opposite.sampled = nil
 	opposite.rechecked = map[string]bool{}
 	opposite.bypassed = map[string]bool{}
 	keys := map[string]bool{}
@@ -92,26 +84,26 @@ func (c *Change) newIn(r rule, found []effect) []effect {
 	}
 	for _, e := range found {
 		opposite.rechecked[c.earlierKey(e.Key)] = true
-		opposite.bypassed[c.earlierKey(e.guard)] = true
+		opposite.bypassed[c.earlierKey(e.stricter)] = true
 	}
 	maps.Copy(keys, opposite.rechecked)
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		opposite.changes = append(opposite.changes, plan.Change{Key: key, Old: c.After.Results.Get(key), Now: c.Before.Results.Get(key)})
 	}
-	// A bypass is the same whichever of several equal guards of one backend it names.
+	// A bypass is the same whichever of several equal stricter routes of one backend it names.
 	type identity struct {
 		spec.Fault
-		guard    kind
+		stricter kind
 		backends string
 		code     string
 	}
 	s := newSampler(c)
 	identify := func(e effect, code string) identity {
 		e.Key = c.earlierKey(e.Key)
-		if e.guard != "" && c.earlierRoute(e.guard) != nil {
-			guard := c.earlierRoute(e.guard)
-			backends := strings.Join(c.Before.Deliveries(guard, plan.Direct).Reached(), " ")
-			return identity{spec.Fault{Key: e.Key}, s.kindOf(guard), cmp.Or(backends, guard.Key), code}
+		if e.stricter != "" && c.earlierRoute(e.stricter) != nil {
+			stricter := c.earlierRoute(e.stricter)
+			backends := strings.Join(c.Before.Deliveries(stricter, plan.Direct).Reached(), " ")
+			return identity{spec.Fault{Key: e.Key}, s.kindOf(stricter), cmp.Or(backends, stricter.Key), code}
 		}
 		return identity{Fault: e.Fault, code: code}
 	}

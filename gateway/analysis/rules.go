@@ -38,12 +38,18 @@ type effect struct {
 	// others has the further keys that the text names. A token that may not read one of them doesn't get the text.
 	others []string
 	remedy string
-	code   string // the code of a strict finding, which replaces the rule's code; or ""
-	guard  string // for a bypass, the key of the guard
+	// code and severity replace those of the rule, unless they are empty.
+	code     string
+	severity finding.Severity
+	opens    []finding.Place
+	stricter string // for a bypass, the key of the strict route
 }
 
+// as turns e into the strict finding with a code, unless that is "".
 func (e effect) as(code string) effect {
-	e.code = code
+	if code != "" {
+		e.code, e.severity = code, finding.Info
+	}
 	return e
 }
 
@@ -77,6 +83,7 @@ const (
 	requirementRefuses = "requirement_refuses"
 	guardConflict      = "guard_conflict"
 	requestsOpened     = "requests_opened"
+	tenantShared       = "tenant_shared"
 	demandsReduced     = "demands_reduced"
 	requestsUnserved   = "requests_unserved"
 )
@@ -87,16 +94,13 @@ func IsStrict(code string) bool { return code == demandsReduced || code == reque
 // TenantMissing is the code for routes whose requests have no tenant, or an unknown one.
 const TenantMissing = "tenant_missing"
 
-// ofPlans returns the rule for a function that compares two plans.
-func ofPlans(compare func(before, after *plan.Plan) spec.Faults) func(*Change) []effect {
-	return func(c *Change) []effect { return effectsOf(compare(c.Before, c.After)) }
-}
-
 var rules = []rule{
 	// Access
 	warning(RestrictionBypassed, bypasses, bypassRemedy).ofState(),
 	warning(requestsOpened, openedRequests, "unless that is intended, give this route the earlier restrictions"),
-	warning(requestsOpened, leftReservations, "unless that is intended, keep inheritAccess"),
+	{code: requestsOpened, severity: finding.Critical, find: openings},
+	{code: RestrictionBypassed, severity: finding.Critical, find: takenFromHosts},
+	{code: RestrictionBypassed, severity: finding.Critical, find: unknownToOlderNodes},
 	{code: guardConflict, severity: finding.Critical, find: conflictingGuards, state: true},
 	info("access_inherited", inheritedAccess),
 	warning(RestrictionBypassed, closedByFiles, "").ofState(),
@@ -148,7 +152,7 @@ var rules = []rule{
 	info("route_removed", endedRestrictions(true)),
 	warning("plan_lost", eachEdit((*Change).lostPlan), ""),
 	warning("service_published", publishedServices, ""),
-	warning("tenant_shared", ofPlans(plan.NewlyShared), ""),
+	{code: tenantShared, severity: finding.Critical, find: sharedTenants},
 	warning("hidden_by_store", hiddenByStore, "make the same change to the key, or delete the key"),
 	warning(RolloutOpens, nil, ""),
 	warning(ListenerReached, nil, ""),
@@ -177,7 +181,7 @@ var rules = []rule{
 	eachValue("clients_refused", "gateway/config/https", (*linter).lintPlainPort, plan.ListenerPrefix),
 	eachValue("clients_refused", authKey, (*linter).lintSharedKeys, plan.SecretPrefix),
 	eachRoute(TenantMissing, (*linter).closedWithoutTenant, afterTenantNames),
-	eachRoute("tenant_shared", (*linter).partlyShared, nil).warning(),
+	eachRoute(tenantShared, (*linter).partlyShared, nil).warning(),
 	eachRoute("check_skipped", (*linter).openWithoutCertificate, afterKeys(plan.ListenerPrefix)).warning(),
 	eachRoute("check_skipped", (*linter).removedProof, afterKeys(authKey, plan.IdentityKey)).warning(),
 	eachRoute("quota_uncounted", (*linter).uncountedQuotas, nil).warning(),

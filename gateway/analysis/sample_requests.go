@@ -30,22 +30,28 @@ type sampler struct {
 	checked  map[*plan.Route]*checks // the cached results of checksOf
 	// lastRoute was added to checked last. In a large table, the next route often differs from it only in hosts or path.
 	lastRoute *plan.Route
+	combined  map[tableDecision]*plan.Route // the cached results of checking
+	consumers *[]consumerChange             // the cached result of boundConsumers
 	scratch   spec.Route
 }
 
-// A search may try maxSamples requests, samplesPerKey more for each changed key, and one more for each route. The pairs of
+// A search may try maxSamples requests, samplesPerKey more for each changed key, and samplesPerLive more for each route. The pairs of
 // routes can be the square of their number. Other work counts as the requests that cost about as much.
 const (
 	maxSamples         = 50_000
 	samplesPerKey      = 50
+	samplesPerLive     = 8
 	samplesPerEffect   = 250 // nobody reads thousands of findings about one key
 	neighborsPerSample = 8   // routes that near visits
 	stepsPerSample     = 64  // steps of a search in a trie
 )
 
 func newSampler(c *Change) *sampler {
-	work := cmp.Or(c.Budget, maxSamples+samplesPerKey*len(c.changes)+c.After.Counts.Live)
-	return &sampler{Change: c, work: work, classes: map[string]*checks{}, checked: map[*plan.Route]*checks{}, undercut: map[[2]*checks]bool{}}
+	work := cmp.Or(c.Budget, maxSamples+samplesPerKey*len(c.changes)+samplesPerLive*c.After.Counts.Live)
+	return &sampler{
+		Change: c, work: work, classes: map[string]*checks{}, checked: map[*plan.Route]*checks{}, undercut: map[[2]*checks]bool{},
+		combined: map[tableDecision]*plan.Route{},
+	}
 }
 
 // charge subtracts work that is already done from the budget, but leaves at least 1. Only spend ends a search, because only then
@@ -201,7 +207,27 @@ func sampleValues(wanted, others []spec.Match) url.Values {
 // checkedBy returns the route whose checks apply to a request. That is the matching route or, if that inherits access, its guard.
 // It returns nil if no route matches, or if the request's path is kept closed.
 func checkedBy(t *selection.Table, q *routing.Request) *plan.Route {
-	d := t.Decide(q, t.Match(q))
+	return combinedChecks(t, t.Decide(q, t.Match(q)))
+}
+
+type tableDecision struct {
+	table *selection.Table
+	selection.DecisionKey
+}
+
+// checking is like checkedBy for a request that is decided. Equal decisions get the same pointer, whose checks are compared only once.
+func (s *sampler) checking(t *selection.Table, d selection.Result) *plan.Route {
+	if d.Guard == nil {
+		return combinedChecks(t, d)
+	}
+	key := tableDecision{t, d.Key()}
+	if s.combined[key] == nil {
+		s.combined[key] = combinedChecks(t, d)
+	}
+	return s.combined[key]
+}
+
+func combinedChecks(t *selection.Table, d selection.Result) *plan.Route {
 	switch {
 	case d.Closed != selection.Open:
 		return nil
@@ -221,11 +247,7 @@ func checkedBy(t *selection.Table, q *routing.Request) *plan.Route {
 	if d.Route.Restricted {
 		r = r.WithRestrictionsOf(d.Route.Without(d.Overruled))
 	}
-	if len(r.Spec.Clients) > 0 && r.Spec.IPAllowList == nil { // a guard refuses other clients
-		r = new(*r)
-		r.Spec = new(*r.Spec)
-		r.Spec.IPAllowList = r.Spec.Clients
-	}
+	r = refusingOtherClients(r)
 	if hasContent(d.Route) && r.RespondsItself() && !closes(r) { // a redirect or a fixed response only lends its checks
 		r = new(*r)
 		r.Spec = new(*r.Spec)
@@ -234,6 +256,16 @@ func checkedBy(t *selection.Table, q *routing.Request) *plan.Route {
 	if own := d.Route.Spec; own.RequireAuth || own.Auth != nil || d.Route.Layer != plan.LayerAnnounced {
 		r = new(*r)
 		r.Tokens = t.Effective(d.Decision).Tokens
+	}
+	return r
+}
+
+// refusingOtherClients returns r with its field clients as an ipAllowList, which is how a guard applies it.
+func refusingOtherClients(r *plan.Route) *plan.Route {
+	if len(r.Spec.Clients) > 0 && r.Spec.IPAllowList == nil {
+		r = new(*r)
+		r.Spec = new(*r.Spec)
+		r.Spec.IPAllowList = r.Spec.Clients
 	}
 	return r
 }

@@ -14,6 +14,7 @@ import (
 // findChanges sets c.changes to the changes between the plans, and the unchanged routes that a written cluster affects.
 func (c *Change) findChanges() {
 	c.changes = slices.Collect(c.After.Since(c.Before))
+	c.changesTenants = c.touches(plan.TenantPrefix, plan.TenancyKey)
 	var keys []string
 	for _, change := range c.changes {
 		was, is := change.Old.GetCluster(), change.Now.GetCluster()
@@ -21,7 +22,7 @@ func (c *Change) findChanges() {
 			continue
 		}
 		if change.KeepsRoutes() && c.sameRequirements(was, is) {
-			keys = append(keys, c.routesBesideGuards(was, is)...)
+			keys = append(keys, c.routesBesideRestrictions(was, is)...)
 		} else {
 			keys = slices.AppendSeq(keys, c.After.RoutesUsing(change.Key))
 		}
@@ -41,9 +42,9 @@ func (c *Change) sameRequirements(was, is *plan.Cluster) bool {
 	return c.Requirements == nil || slices.Equal(c.Requirements.Missing(was), c.Requirements.Missing(is))
 }
 
-// routesBesideGuards returns the keys of those routes of a cluster whose access may change with its endpoints. If other routes reach
-// an endpoint that it gains or loses, these are its own guards, and its routes for the paths of the guards among the others.
-func (c *Change) routesBesideGuards(was, is *plan.Cluster) (keys []string) {
+// routesBesideRestrictions returns the keys of those routes of a cluster whose access may change with its endpoints. If other routes reach
+// an endpoint that it gains or loses, these are its own restricting routes, and its routes for the paths of the restricting routes among the others.
+func (c *Change) routesBesideRestrictions(was, is *plan.Cluster) (keys []string) {
 	moved := slices.Concat(inOnlyOne(was.Endpoints(), is.Endpoints()), inOnlyOne(was.ListedEndpoints(), is.ListedEndpoints()))
 	own := []string{is.ID}
 	searches := pathSearches{}
@@ -52,22 +53,22 @@ func (c *Change) routesBesideGuards(was, is *plan.Cluster) (keys []string) {
 		if !p.HasRoutesAt(others, "") {
 			continue
 		}
-		keys = slices.AppendSeq(keys, c.After.GuardsAt(own))
-		for key := range p.GuardsAt(others) {
-			for _, guard := range p.Results.Get(key).Routes() {
-				searches.add(own, guardedStarts(guard))
+		keys = slices.AppendSeq(keys, c.After.RestrictedAt(own))
+		for key := range p.RestrictedAt(others) {
+			for _, stricter := range p.Results.Get(key).Routes() {
+				searches.add(own, restrictedStarts(stricter))
 			}
 		}
 	}
 	return append(keys, c.routesFound(searches)...)
 }
 
-// guardedStarts returns how the paths begin that a guard protects. A guard for whole hosts protects any path.
-func guardedStarts(guard *plan.Route) []string {
-	if !guard.Spec.NamesPaths() {
+// restrictedStarts returns how the paths begin that a restricting route protects. A restricting route for whole hosts protects any path.
+func restrictedStarts(stricter *plan.Route) []string {
+	if !stricter.Spec.NamesPaths() {
 		return []string{"/"}
 	}
-	return guard.PathStarts()
+	return stricter.PathStarts()
 }
 
 // inOnlyOne returns the elements that only one of two lists has.

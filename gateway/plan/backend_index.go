@@ -21,9 +21,9 @@ type backendIndex struct{ sortedmap.Map[int] }
 const (
 	// placeListing begins the places of the routes that name the backend, and of the clusters that list it. NAME is their key.
 	placeListing = "="
-	// A route's place is placeListing, or placeOfGuard if it has access rules, followed by one of its PathStarts.
-	placeOfGuard   = placeListing + "!"
-	placeOfCluster = placeListing + " "
+	// A route's place is placeListing, or placeOfRestricted if it has access rules, followed by one of its PathStarts.
+	placeOfRestricted = placeListing + "!"
+	placeOfCluster    = placeListing + " "
 	// placeOfSet has the BackendSet of the routes that state their access, and whose Listed backends include the backend.
 	placeOfSet = "@ "
 	// placeOfReplacement has the id of a cluster that tenants have in place of the backend.
@@ -93,23 +93,23 @@ func (p *Plan) RoutesTo(backends []string) iter.Seq[string] {
 // RoutesAtPath yields the keys of the routes that name one of the backends, and may have a path that begins with start, which is one
 // of the PathStarts of a route. A key may occur several times. The cost doesn't depend on the number of routes for other paths.
 func (p *Plan) RoutesAtPath(backends []string, start string) iter.Seq[string] {
-	places := []string{placeListing + start, placeOfGuard + start}
+	places := []string{placeListing + start, placeOfRestricted + start}
 	for i := range len(start) - 1 {
 		if start[i] == '/' {
-			places = append(places, placeListing+start[:i+1]+" ", placeOfGuard+start[:i+1]+" ")
+			places = append(places, placeListing+start[:i+1]+" ", placeOfRestricted+start[:i+1]+" ")
 		}
 	}
 	return p.backends.names(backends, places...)
 }
 
-// GuardsAt yields the keys of the routes with access rules that name one of the backends. A key may occur several times.
-func (p *Plan) GuardsAt(backends []string) iter.Seq[string] {
-	return p.backends.names(backends, placeOfGuard)
+// RestrictedAt yields the keys of the routes with access rules that name one of the backends. A key may occur several times.
+func (p *Plan) RestrictedAt(backends []string) iter.Seq[string] {
+	return p.backends.names(backends, placeOfRestricted)
 }
 
 // HasRoutesAt reports whether a route names one of the backends. The route with the key except doesn't count.
 func (p *Plan) HasRoutesAt(backends []string, except string) bool {
-	for key := range p.backends.names(backends, placeListing+"/", placeOfGuard) {
+	for key := range p.backends.names(backends, placeListing+"/", placeOfRestricted) {
 		if key != except {
 			return true
 		}
@@ -257,7 +257,7 @@ func (v *Result) backendEntries(key string) (entries []string) {
 	for _, r := range v.Routes() {
 		place := placeListing
 		if r.Restricted || r.NeedsToken() || r.Protects() {
-			place = placeOfGuard
+			place = placeOfRestricted
 		}
 		backends := r.appendDeliveries(nil, Configured).written()
 		if r.DecidesAccess() && slices.Contains(v.ProtectingRoutes(), r) {
@@ -278,8 +278,11 @@ func (v *Result) backendEntries(key string) (entries []string) {
 	return entries
 }
 
-// Routes returns all routes of a result that may get requests, or keep them from other routes.
+// Routes returns all routes of a result that may get requests, or keep them from other routes. v may be nil.
 func (v *Result) Routes() []*Route {
+	if v == nil {
+		return nil
+	}
 	routes := xslices.Except([]*Route{v.Route, v.Replaced, v.Disabled}, nil)
 	if v.Route != nil {
 		routes = append(routes, v.Route.SideRoutes()...)

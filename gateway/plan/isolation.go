@@ -1,8 +1,9 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
+	"iter"
 	"slices"
 
 	"grapevine/gateway/spec"
@@ -10,7 +11,7 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// This file warns when a tenant's requests leave the clusters that are dedicated to it. A tenant's own cluster is one that replaces
+// This file finds out when a tenant's requests leave the clusters that are dedicated to it. A tenant's own cluster is one that replaces
 // a shared cluster for that tenant:
 //
 //	gateway/tenants/acme:  {clusters: {shop: shop-acme}}
@@ -69,42 +70,38 @@ func (p *Plan) PartlyShared(r *Route) spec.Faults {
 			keys = append(keys, user[len(id)+1:])
 		}
 	}
-	var moved sharedUse
+	var tenants []string
+	cluster := ""
 	for _, key := range xslices.Distinct(keys) {
 		t := p.Results.Get(key).Tenant
 		if hasOwn, shared := t.ownAndShared(r); hasOwn && shared != nil {
-			moved.add(t.ID, shared[0])
+			tenants, cluster = append(tenants, t.ID), cmp.Or(cluster, shared[0])
 		}
 	}
-	return moved.notice(r.Key)
+	if tenants == nil {
+		return nil
+	}
+	problem, remedy := SharedUse(tenants, cluster)
+	return spec.Faults{{Key: r.Key, Problem: problem + "; " + remedy}}
 }
 
-// NewlyShared returns a notice for each route on which a change moves requests of a tenant from its own cluster to a shared cluster.
-// The cause can be a change of that route, of the route that had the requests before, of the tenant, or of gateway/config/tenancy.
-func NewlyShared(before, after *Plan) (notices spec.Faults) {
-	changes := newRouteMoves(before, after)
-	moved := map[string]*sharedUse{}
-	for old := range before.isolatedTenants {
-		now, served := after.tenantAfter(old)
-		if !served {
-			continue
-		}
-		remapped := now == nil || !maps.Equal(now.Spec.Clusters, old.Spec.Clusters)
-		for _, m := range changes.forTenant(old, remapped) {
-			cluster := m.newlyShared(old, now)
-			if cluster == "" {
+// NewlyShared yields the tenants that a route of before sends to their own clusters, and a route of after to a shared one, each with the id
+// of that cluster.
+func NewlyShared(before, after *Plan, from, to *Route) iter.Seq2[*Tenant, string] {
+	return func(yield func(*Tenant, string) bool) {
+		for old := range before.isolatedTenants {
+			hadOwn, sharedBefore := old.ownAndShared(from)
+			now, isServed := after.tenantAfter(old)
+			if !hadOwn || !isServed {
 				continue
 			}
-			if moved[m.to.Key] == nil {
-				moved[m.to.Key] = new(sharedUse)
+			hasOwn, shared := now.ownAndShared(to)
+			i := slices.IndexFunc(shared, func(id string) bool { return !hasOwn || !slices.Contains(sharedBefore, id) })
+			if i >= 0 && !yield(old, shared[i]) {
+				return
 			}
-			moved[m.to.Key].add(old.ID, cluster)
 		}
 	}
-	for key, shared := range xslices.ByKey(moved) {
-		notices = append(notices, shared.notice(key)...)
-	}
-	return notices
 }
 
 // tenantAfter returns the version in p of old, a tenant of an earlier plan. now is nil if the tenant is no longer configured, or
@@ -121,42 +118,9 @@ func (p *Plan) tenantAfter(old *Tenant) (now *Tenant, served bool) {
 	return v.Tenant, !v.Tenant.Invalid && v.Tenant.Spec.IsEnabled()
 }
 
-// newlyShared returns the id of a shared cluster to which m.to sends requests that m.from sent to the tenant's own cluster, or "".
-// old and now are the tenant before and after the change; now may be nil.
-func (m move) newlyShared(old, now *Tenant) string {
-	hadOwn, sharedBefore := old.ownAndShared(m.from)
-	hasOwn, shared := now.ownAndShared(m.to)
-	for _, id := range shared {
-		if hadOwn && (!hasOwn || !slices.Contains(sharedBefore, id)) {
-			return id
-		}
-	}
-	return ""
-}
-
-// sharedUse collects the tenants that reach a shared cluster on one route.
-type sharedUse struct {
-	tenants []string
-	cluster string // the cluster of the first tenant
-}
-
-// add records that a tenant reaches a shared cluster. It must be called in the order of the tenants' ids.
-func (s *sharedUse) add(tenant, cluster string) {
-	if s.tenants == nil {
-		s.cluster = cluster
-	}
-	if n := len(s.tenants); n == 0 || s.tenants[n-1] != tenant {
-		s.tenants = append(s.tenants, tenant)
-	}
-}
-
-// notice returns the notice for the route with the given key, or nil if no tenant was added.
-func (s *sharedUse) notice(route string) spec.Faults {
+// SharedUse says that a route sends some tenants to the shared cluster with an id, and how to prevent that.
+func SharedUse(tenants []string, cluster string) (problem, remedy string) {
 	const named = 3
-	if s.tenants == nil {
-		return nil
-	}
-	who := escape.CutList(s.tenants, named)
-	problem := fmt.Sprintf("sends requests of the tenant %s to the shared cluster %s instead of its own; to keep them apart, map %[2]s in the tenant's clusters", who, s.cluster)
-	return spec.Faults{{Key: route, Problem: problem}}
+	problem = fmt.Sprintf("sends requests of the tenant %s to the shared cluster %s instead of its own", escape.CutList(tenants, named), cluster)
+	return problem, fmt.Sprintf("map %s in the tenant's clusters to keep them apart", cluster)
 }

@@ -87,7 +87,7 @@ func (c *writeCheck) joinedByTenants(yield func(guard, r *Route) bool) {
 			}
 		}
 		added := c.newlyReplaced(c.before.Deliveries(old.GetRoute(), Direct).Reached(), c.after.Deliveries(v.Route, Direct).Reached())
-		for other := range c.after.GuardsAt(added) {
+		for other := range c.after.RestrictedAt(added) {
 			if guard := c.after.Results.Get(other).OperatorsRoute(); guard.Protects() && !yield(guard, v.Route) {
 				return
 			}
@@ -172,7 +172,7 @@ func (c *writeCheck) boundThrough(r *Route) *Route {
 	own := r.FoldedRule(false)
 	rivals := sync.OnceValue(func() []*routing.Rule { return c.writtenRouteOf(r).rivals })
 	backends := append(c.after.ProtectedBackends(r), c.after.Deliveries(r, Direct).Reached()...)
-	for key := range c.after.GuardsAt(c.after.WithClusters(backends)) {
+	for key := range c.after.RestrictedAt(c.after.WithClusters(backends)) {
 		guard := c.after.Results.Get(key).OperatorsRoute()
 		if !guard.Protects() || key == r.Key {
 			continue

@@ -328,7 +328,7 @@ func (c writtenRoute) reservationProblem() string {
 }
 
 // displaces reports whether the route may replace the rival guard as the guard of an announced route, for the requests that fail the
-// rival's conditions. A guard is the restricted route whose restrictions an announced route inherits; routing.Trie.Guard selects it.
+// rival's conditions. routing.Trie.Guard selects that guard.
 func (c writtenRoute) displaces(guard *routing.Rule) bool {
 	if !guard.Restricted || guard.Conditions == nil {
 		return false

@@ -337,6 +337,7 @@ export interface Fault {
 
 export interface Finding {
   code: string
+  severity: 'info' | 'warning' | 'critical'
   keys: string[]
   text: string
   remedy?: string

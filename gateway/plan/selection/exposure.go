@@ -294,3 +294,8 @@ func (t *Table) Withheld(d Decision) []string {
 	set := t.Effective(d).TrustedHeaders()
 	return xslices.Distinct(slices.DeleteFunc(headers, func(header string) bool { return slices.Contains(set, header) }))
 }
+
+// MeetsGuards reports whether another route may protect some paths of r, a route of the table.
+func (t *Table) MeetsGuards(r *plan.Route) bool {
+	return t.Protections.Any() && t.cachedExposure(r).meetsGuards
+}

@@ -22,7 +22,7 @@ func (t *Table) claim(q *routing.Request, matched *routing.Rule) *plan.Route {
 	if owner := t.ownerOfHost(q, matched); owner != nil {
 		return owner
 	}
-	mayRestrict := t.Plan.Counts.Guarding > 0 || t.OpenAPI != nil || t.Plan.Settings.Tenancy != nil
+	mayRestrict := t.Plan.Counts.Rejecting > 0 || t.OpenAPI != nil || t.Plan.Settings.Tenancy != nil
 	if t.Plan.Counts.Generated == 0 || !mayRestrict {
 		return nil
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"grapevine/gateway/analysis"
 	"grapevine/gateway/gatewaytest"
-	"grapevine/gateway/plan"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 )
@@ -141,7 +141,7 @@ func TestTenantMovesToSharedClusterWithNotice(t *testing.T) {
 		table, before := f.Gateway.Table(), f.Store.View()
 		f.Txn(tt.ops...)
 		change := table.Change(before, f.Store.View())
-		for _, got := range [][2]string{{fmt.Sprint(plan.NewlyShared(change.Before, change.After)), tt.notice}, {fmt.Sprint(f.Gateway.Table().Lint()), tt.lint}} {
+		for _, got := range [][2]string{{fmt.Sprint(analysis.Review(change, "tenant_shared").Notices()), tt.notice}, {fmt.Sprint(f.Gateway.Table().Lint()), tt.lint}} {
 			if !strings.Contains(got[0], got[1]) || strings.Contains(got[0], "shared cluster") != (got[1] != "") {
 				t.Errorf("%s %s: got %s, want %q", tt.ops[0].Key, tt.ops[0].Value, got[0], got[1])
 			}
@@ -157,5 +157,5 @@ tenants: {acme: {clusters: {shop: own}}}`)
 	f.Put("gateway/routes/r", `{"path":"/r","split":[{"cluster":"shop","weight":1},{"cluster":"next","weight":1}]}`)
 	after, _ := viewAfter(f, kv.Put("gateway/routes/r", []byte(`{"path":"/r","cluster":"next"}`)))
 	change := f.Gateway.Table().Change(f.Store.View(), after)
-	testutil.Contains(t, fmt.Sprint(plan.NewlyShared(change.Before, change.After)), "the tenant acme to the shared cluster next")
+	testutil.Contains(t, fmt.Sprint(analysis.Refusals(change).Notices()), "the tenant acme to the shared cluster next")
 }

@@ -82,10 +82,10 @@ func TestFindingsOfChanges(t *testing.T) {
 		"narrower expression":  {"new ALL, TO\nstaff order: -1, pathRegex: '(?i)^/users/[0-9]+$', KEY, TO", "staff order: -1, pathRegex: '(?i)^/users/[0-9]$', KEY, TO", "restriction_ended:staff"},
 		"another backend":      {host + "test hosts: [t.test], ALL, KEY, backends: ['http://127.0.0.1:3']\nnew ALL, backends: ['http://127.0.0.1:3']", "new ALL, TO", bypass},
 		"added claim":          {auth + "new ALL, TO, requireAuth: true", "new ALL, TO, auth: {claims: [{type: role, value: x}]}", ""},
-		"lost proof":           {proofs + proven, "new ALL, TO, requireAuth: true", "restriction_ended:new"},
+		"lost proof":           {proofs + proven, "new ALL, TO, requireAuth: true", "restriction_ended:new requests_opened:new"},
 		"lost dpop":            {proofs, auth, "restriction_ended:auth"},
 		"proof to requirement": {proofs + proven, "new ALL, TO, requireAuth: true\nrequirements/q paths: [/**], requireProof: true", ""},
-		"proof left out":       {proofs + "staff hosts: [a.test], ALL, TO, auth: {requireProof: true}\n" + office, "new hosts: [a.test], path: /export, TO, requireAuth: true", "requests_opened:new access_inherited:staff"},
+		"proof left out":       {proofs + "staff hosts: [a.test], ALL, TO, auth: {requireProof: true}\n" + office, "new hosts: [a.test], path: /export, TO, requireAuth: true", reduced + " requests_opened:new access_inherited:staff"},
 		"two ports":            {ann, port + "new ALL, TO", "missing_on_node:staff"},
 		"published port":       {port, "new ALL, TO", bypass},
 		"joined backend":       {host + "clusters/c destinations: {a: 'http://127.0.0.1:3'}\nnew ALL, cluster: c", "clusters/c destinations: {a: 'http://127.0.0.1:1'}", bypass},
@@ -120,7 +120,7 @@ func TestFindingsOfChanges(t *testing.T) {
 		"half a rename":        {host + ann, "staff\nnew hosts: [a.test], ALL, KEY, TO", "consumer_locked_out:new"},
 		"header":               {host, "new hosts: [a.test], ALL, TO, headers: [{name: X-Beta, regex: '[a-c]{3}'}]", inherits},
 		"longer timeout":       {host, "new hosts: [a.test], path: /export, TO", inherits},
-		"public part":          {host, "new hosts: [a.test], path: /export, TO, allowAnonymous: true", ""},
+		"public part":          {host, "new hosts: [a.test], path: /export, TO, allowAnonymous: true", "requests_opened:new"},
 		"known bypass":         {host + "new path: /x, TO", "new path: /x, TO, timeout: 1s", ""},
 		"later guard":          {"new hosts: [a.test], path: /x, backends: ['http://127.0.0.1:3']", host, inherits},
 		"robots.txt":           {host, "new hosts: [a.test], path: /robots.txt, respond: {body: 'Disallow: /'}", ""},
@@ -443,8 +443,7 @@ func TestReviewOfAClusterThatComesOrGoesBesideARequirement(t *testing.T) {
 	f := gatewaytest.Start(t, "")
 	f.Txn(writesOf(t, "requirements/q paths: ['/admin/secret'], authenticatedBy: ['consumer:*']\nsite ALL, TO")...)
 	reviewedWrite(f, writesOf(t, withCluster)...)
-	opens := func(found finding.Finding) bool { return analysis.OpensAccess(found.Code) }
-	if got := reviewedWrite(f, writesOf(t, without)...); !slices.ContainsFunc(got, opens) {
+	if got := reviewedWrite(f, writesOf(t, without)...); !slices.ContainsFunc(got, analysis.OpensAccess) {
 		t.Errorf("the findings %+v don't say that /admin is open", got)
 	}
 }

@@ -130,12 +130,12 @@ func TestFindingsAboutInheritAccess(t *testing.T) {
 		"404 after a service": {"", "no path: /web/admin" + notFound, "status 403", true, true},
 		"404 after a merge":   {"SHOP", notFoundAdmin, "status 403", true, true},
 		"404 and complete":    {complete, notFoundAdmin, "status 403", false, false},
-		"reservation left":    {privateAdmin + "SHOP", complete, "has reserved", true, false},
+		"reservation left":    {privateAdmin + "SHOP", complete, "has kept closed", true, false},
 		"own quota left": {
 			"policies/p by: all, quota: {limit: 1}\nSHOP, limits: {rate: p}\nadmin ADMIN, TO, KEY",
 			"shop hosts: [gateway.test], path: /other, cluster: shop, inheritAccess: true, limits: {rate: p}", "quota of policy p", true, false,
 		},
-		"path still closed": {privateAdmin + "no ADMIN, order: -1" + notFound + "SHOP", complete, "has reserved", false, false},
+		"path still closed": {privateAdmin + "no ADMIN, order: -1" + notFound + "SHOP", complete, "has kept closed", false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := startWithServices(t, "", inheritingWords.Replace(c.before), "shop/1 /shop\n"+`web/1 /web/{**r} hosts ["a.test"]`)

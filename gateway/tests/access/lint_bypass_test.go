@@ -42,7 +42,8 @@ func TestLintOfBypasses(t *testing.T) {
 			f.Put("gateway/config/auth", gatewaytest.Provider(""))
 			reports := func(found []spec.Fault) bool {
 				return slices.ContainsFunc(found, func(f spec.Fault) bool {
-					return f.Key == "gateway/routes/site" && strings.Contains(f.Problem, `bypasses the restrictions of route "api"`)
+					isRefused := strings.Contains(f.Problem, `without the ipDenyList of route "api"`)
+					return f.Key == "gateway/routes/site" && (isRefused || strings.Contains(f.Problem, `bypasses the restrictions of route "api"`))
 				})
 			}
 			ops := []kv.Op{kv.Put("gateway/routes/api", []byte("{"+c.restricted+"}")), kv.Put("gateway/routes/site", []byte("{"+c.open+"}"))}

@@ -103,7 +103,7 @@ func (r *modelRoute) String() string {
 	add(r.checks[certificate] != "", `"clientCertificate":{"ca":"certs:clients"}`)
 	add(r.checks[customStep] != "", `"steps":[{"name":%q}]`, r.checks[customStep])
 	add(!r.service, `"path":%q`, r.template())
-	add(!r.service && r.hosts != nil, `"hosts":["%s"]`, strings.Join(r.hosts, `","`))
+	add(!r.service && len(r.hosts) > 0, `"hosts":["%s"]`, strings.Join(r.hosts, `","`))
 	add(!r.service && r.backend != "", `"cluster":%q`, r.backend)
 	add(!r.service && r.strip != "", `"pathRemovePrefix":%q`, r.strip)
 	add(r.forOffice, `"clients":[%q]`, addresses[office])

@@ -325,7 +325,7 @@ func TestRemediesOfRefusedWrites(t *testing.T) {
 		"moved site":                 {"admin ADMIN, KEY, APP\n" + site, "site hosts: [b.test], ALL, OTHER", "in one write", moved, "b.test/admin=401"},
 		"moved cluster":              {"admin ADMIN, KEY, APP\nclusters/c destinations: {a: 'ADDRESS'}\nsite hosts: [b.test], ALL, cluster: c", "clusters/c destinations: {a: 'http://127.0.0.1:1'}", "in one write", moved, "b.test/admin=401"},
 		"moved from a private route": {"admin ADMIN, listeners: [internal], APP\n" + site, "site hosts: [b.test], ALL, OTHER", "in one write", strings.Replace(moved, "KEY", "listeners: [internal]", 1), "b.test/admin=404"},
-		"whole host":                 {"staff hosts: [a.test], ALL, KEY, APP", "site ALL, APP", "restrictions", "site ALL, KEY, APP", "b.test/=401"},
+		"whole host":                 {"staff hosts: [a.test], ALL, KEY, APP", "site ALL, APP", `hosts that route "staff" doesn't have`, site, "b.test/=200 c.test/=404"},
 		"two kinds of keys":          {"admin ADMIN, KEY, APP", "site hosts: [b.test], ALL, credentials: {basic: true}, APP", "make the values equal", "site hosts: [b.test], ALL, KEY, APP", "b.test/admin=401"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -22,4 +22,11 @@ type Finding struct {
 	Since    time.Time `json:"since,omitzero" doc:"when it began, if it describes a state"`
 	Text     string    `json:"text" doc:"what happens"`
 	Remedy   string    `json:"remedy,omitempty" doc:"what to do about it"`
+	Opens    []Place   `json:"opens,omitempty" doc:"some hosts and paths whose requests a write opens, sends to a shared cluster, or takes from another host"`
+}
+
+// Place is a path on a host.
+type Place struct {
+	Host string `json:"host,omitempty" doc:"a host or a wildcard; absent for any host"`
+	Path string `json:"path" doc:"a path, which may stand for those below it too"`
 }

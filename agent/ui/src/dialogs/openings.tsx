@@ -22,7 +22,7 @@ export async function tryWrite<T extends Receipt>(dryRun: (accept?: string) => P
     return dryRun(namesOf(refused))
   })
   const isNew = (f: Finding): boolean => !refused.some((r) => nameOf(r) === nameOf(f) && r.text === f.text)
-  return [receipt, [...refused, ...(receipt.findings ?? []).filter((f) => openingCodes.includes(f.code) && isNew(f))]]
+  return [receipt, [...refused, ...(receipt.findings ?? []).filter((f) => openingCodes.includes(f.code) && f.severity !== 'info' && isNew(f))]]
 }
 
 /** Returns a view of what a write would open, and of its other notices. The form can't be sent until the box is ticked. */
@@ -44,7 +44,7 @@ function openingsView(findings: Finding[], changes: KeyChange[], paths: string[]
   const isCertain = findings.some((f) => f.code !== 'not_reviewed')
   return (
     <div class="notice bad stack" role="alert">
-      <p>This change {isCertain ? 'lets' : 'may let'} requests past an access rule or a maintenance. Nothing has been written yet.</p>
+      <p>This change {isCertain ? 'lets' : 'may let'} requests past an access rule, a tenant's own cluster or a maintenance. Nothing has been written yet.</p>
       <Faults faults={faults} />
       <label class="check">
         <input type="checkbox" name="accept" value={namesOf(findings)} required /> {isCertain ? 'Open these requests' : 'Write it without a review'}

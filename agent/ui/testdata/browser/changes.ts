@@ -113,7 +113,7 @@ test(
 
     await go('office-admin')
     await press('Delete')
-    await shows(dialog.getByRole('alert'), /routes\/office: takes requests from route "office-admin"/)
+    await shows(dialog.getByRole('alert'), /routes\/office: now serves .* of route "office-admin"/)
     await dialog.getByLabel('Open these requests').press('Space')
     await confirm('Delete')
     await serves('/office/admin/users', /^200/)

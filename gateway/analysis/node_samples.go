@@ -90,21 +90,21 @@ func (s *sampler) clientsFor(q *routing.Request, listed []spec.CIDR) []netip.Add
 
 func (s *sampler) sampleOf(q *routing.Request) Sample {
 	host := strings.Replace(cmp.Or(string(q.Host), unnamed+".invalid"), unnamed, "any-name", 1)
-	sample := Sample{
+	made := Sample{
 		Method: cmp.Or(q.Method, "GET"), URL: "https://" + host + string(q.Path) + strings.TrimSuffix(string(q.Query), "?"),
 		Listener: string(q.Listener), Client: q.Client.String(), Host: shownHost(q), Path: shownPath(q),
 	}
 	if bytes.HasSuffix(q.Path, []byte("/"+unnamed)) {
-		sample.Path = strings.TrimSuffix(sample.Path, "/") + "/{**rest}"
+		made.Path = strings.TrimSuffix(made.Path, "/") + "/{**rest}"
 	}
 	for _, field := range q.Fields {
-		sample.Headers = append(sample.Headers, fmt.Sprintf("%s: %s", field.Name, field.Value))
+		made.Headers = append(made.Headers, fmt.Sprintf("%s: %s", field.Name, field.Value))
 	}
-	slices.Sort(sample.Headers)
+	slices.Sort(made.Headers)
 	d := s.RoutesAfter.Decide(q, s.RoutesAfter.Match(q))
 	if d.Guard != nil {
-		p := protectedSample{Request: q, route: d.Route, after: d}
-		sample.Remedy = s.exception(p, s.closingGuard(p), sample.Host, nil)
+		p := sample{Request: q, route: d.Route, after: d}
+		made.Remedy = s.exception(p, s.closingGuard(p), made.Host, nil)
 	}
-	return sample
+	return made
 }

@@ -2,7 +2,6 @@ package analysis
 
 import (
 	"iter"
-	"maps"
 	"slices"
 	"strings"
 
@@ -13,75 +12,121 @@ import (
 	"grapevine/internal/base/xslices"
 )
 
-// This file finds requests for the paths that one route protects and another one serves. It starts from the changed routes and
-// the indexes of their backends, so its cost doesn't depend on unrelated routes. protected.go judges these requests.
+// This file makes the sample requests around a change, and decides each before and after it. All rules that ask what a write does to
+// requests read this one list. The search starts from the changed routes and the indexes of their backends, so its cost doesn't depend on
+// unrelated routes. moved.go adds the requests that may pass from one route to another.
 
 const (
 	// samplesPerRelated is what each route that a protected path may concern adds to the budget.
 	samplesPerRelated = 200
 	// sampledHosts is how many of a guard's hosts are tried for a route that may serve any of them.
 	sampledHosts = 3
+	// Up to fewRoutes routes are tried with all their guards, and not only with the changed ones. If a route has at most maxNested guards,
+	// the path of each is tried with the hosts and conditions of all.
+	fewRoutes, maxNested = 100, 8
 )
 
-// protectedSample is a request that route serves after a change, for a path of guard.
-type protectedSample struct {
+// sample is a request, with what it gets before and after a change.
+type sample struct {
 	*routing.Request
-	route, guard  *plan.Route
+	// route gets it after the change. other is the second route for which it was made: one that protects its path, or may have had it.
+	route, other  *plan.Route
 	before, after selection.Result
-	guardEdited   bool // the change affects the guard
 }
 
-// protectedSamples has the samples of a change.
-type protectedSamples struct {
-	list   []protectedSample
+// sampleList has the samples of a change, sorted by the keys of their routes.
+type sampleList struct {
+	list   []sample
 	gaveUp bool
 }
 
-// protectedSamples returns the samples that a guard binds or has bound. It caches the result.
-func (c *Change) protectedSamples() *protectedSamples {
-	if c.protected != nil {
-		return c.protected
+// samples returns the samples of the change. It caches the result.
+func (c *Change) samples() *sampleList {
+	if c.sampled != nil {
+		return c.sampled
 	}
-	c.protected = new(protectedSamples)
-	if !c.RoutesBefore.Protections.Any() && !c.RoutesAfter.Protections.Any() {
-		return c.protected
+	c.sampled = new(sampleList)
+	s := newSampler(c)
+	if c.RoutesBefore.Protections.Any() || c.RoutesAfter.Protections.Any() {
+		s.sampleProtectedPaths()
 	}
-	s, edited := newSampler(c), c.editedRoutes()
-	keys := slices.Sorted(maps.Keys(edited))
+	if !c.all && c.rechecked == nil {
+		s.sampleMoves()
+	}
+	slices.SortStableFunc(c.sampled.list, func(a, b sample) int { return strings.Compare(a.route.Key, b.route.Key) })
+	c.sampled.gaveUp = s.work == 0
+	return c.sampled
+}
+
+// decide returns the sample for a request that was made for another route.
+func (c *Change) decide(q *routing.Request, other *plan.Route) sample {
+	before, after := c.RoutesBefore.Decide(q, c.RoutesBefore.Match(q)), c.RoutesAfter.Decide(q, c.RoutesAfter.Match(q))
+	return sample{Request: q, route: after.Route, other: other, before: before, after: after}
+}
+
+// keep adds a sample to the list, unless no route gets it.
+func (s *sampler) keep(p sample) {
+	if p.route != nil && p.after.Err == nil && p.before.Err == nil {
+		s.sampled.list = append(s.sampled.list, p)
+	}
+}
+
+// sampleProtectedPaths adds requests for the paths that one route protects, or has protected, and another one serves.
+func (s *sampler) sampleProtectedPaths() {
+	keys := s.editedRoutes()
 	editedBefore, editedAfter := new(selection.Table), new(selection.Table)
-	if !c.all {
-		editedBefore, editedAfter = c.RoutesBefore.Only(keys), c.RoutesAfter.Only(keys)
+	if !s.all {
+		editedBefore, editedAfter = s.RoutesBefore.Only(keys), s.RoutesAfter.Only(keys)
 	}
 	exposed := s.exposedBy(keys, editedBefore, editedAfter)
-	if c.Budget == 0 {
+	if s.Budget == 0 {
 		s.work += samplesPerRelated * len(exposed)
 	}
 	for key, isReached := range xslices.ByKey(exposed) {
-		r := c.After.Results.Get(key).GetRoute()
+		old, r := s.Before.Results.Get(key).GetRoute(), s.After.Results.Get(key).GetRoute()
 		if r == nil || !r.HasContent() {
 			continue
 		}
-		now := editedAfter
-		if isReached {
-			now = &c.RoutesAfter
-		}
-		guards := slices.Concat(s.guardsAround(r, now), s.guardsAround(r, editedBefore))
-		if old := c.Before.Results.Get(key).GetRoute(); edited[key] && !c.all && c.hasMoved(old, r) {
-			guards = append(guards, s.guardsAmong(c.RoutesBefore.Around(c.Before, old))...)
-		}
-		closings := 0 // on a shared server, each site may be closed by the guards of all others
-		for _, guard := range guards {
-			isElsewhere := len(r.Spec.Hosts) > 0 && len(guard.Spec.Hosts) > 0 && !plan.ShareHosts(ruleOf(r).Hosts, ruleOf(guard).Hosts)
-			if isElsewhere && closings >= maxGuards && c.After.Results.Get(guard.Key).OperatorsRoute() == guard {
-				continue
+		guards := slices.Concat(s.guardsAround(r, editedAfter), s.guardsAround(r, editedBefore))
+		if isReached || len(exposed) <= fewRoutes {
+			all := s.guardsAround(r, &s.RoutesAfter)
+			if !s.all && old != nil && selects(old) {
+				all = append(all, s.guardsAmong(s.RoutesBefore.Around(s.Before, old))...)
 			}
-			if s.collectSamples(protectedSample{route: r, guard: guard, guardEdited: edited[guard.Key]}) {
-				closings++
+			if isReached || len(all) <= 2*maxNested { // each is in both tables
+				guards = append(all, guards...)
 			}
+		}
+		s.sampleGuards(r, guards)
+	}
+}
+
+// sampleGuards adds the requests that r serves for the paths of some guards, which may be repeated.
+func (s *sampler) sampleGuards(r *plan.Route, guards []*plan.Route) {
+	closings, seen := 0, map[*plan.Route]bool{} // on a shared server, each site may be closed by the guards of all others
+	guards = slices.DeleteFunc(guards, func(guard *plan.Route) (isRepeated bool) {
+		isRepeated, seen[guard] = seen[guard], true
+		return isRepeated
+	})
+	var nested []*plan.Route
+	if len(guards) <= maxNested && !s.all {
+		nested = guards
+	}
+	for _, guard := range guards {
+		isElsewhere := len(r.Spec.Hosts) > 0 && len(guard.Spec.Hosts) > 0 && !plan.ShareHosts(ruleOf(r).Hosts, ruleOf(guard).Hosts)
+		if isElsewhere && closings >= maxGuards && s.After.Results.Get(guard.Key).OperatorsRoute() == guard {
+			continue
+		}
+		closes := false
+		for q, after := range s.requestsFor(r, guard, nested...) {
+			p := sample{Request: q, route: r, other: guard, before: s.RoutesBefore.Decide(q, s.RoutesBefore.Match(q)), after: after}
+			s.keep(p)
+			closes = closes || (after.Closed == selection.Protected && (s.all || p.before.Closed == selection.Open))
+		}
+		if closes {
+			closings++
 		}
 	}
-	c.protected.gaveUp = s.work == 0
-	return c.protected
 }
 
 // hasMoved reports whether a route forwards to other backends after the change. old may be nil.
@@ -89,9 +134,9 @@ func (c *Change) hasMoved(old, now *plan.Route) bool {
 	return sameKey(old, now) && old.HasContent() && !slices.Equal(c.Before.Deliveries(old, plan.Configured).Listed(), c.After.Deliveries(now, plan.Configured).Listed())
 }
 
-// editedRoutes returns the keys of the routes that select, check or forward requests differently after the change.
-func (c *Change) editedRoutes() map[string]bool {
-	edited := map[string]bool{}
+// editedRoutes returns the sorted keys of the routes that select, check or forward requests differently after the change, and of their twins.
+func (s *sampler) editedRoutes() (edited []string) {
+	c := s.Change
 	sameBackends := map[[2]*plan.Cluster]bool{} // a cluster may have thousands of routes
 	keepsBackends := func(was, is *plan.Cluster) bool {
 		pair := [2]*plan.Cluster{was, is}
@@ -106,10 +151,28 @@ func (c *Change) editedRoutes() map[string]bool {
 		}
 		isKept := !c.all && c.keepsRoute(change)
 		if !isKept || !slices.EqualFunc(c.Before.ClustersOf(change.Old.Route), c.After.ClustersOf(change.Now.Route), keepsBackends) {
-			edited[change.Key] = true
+			edited = append(edited, change.Key)
+		}
+		if !isKept && !c.all {
+			edited = append(edited, append(s.twinsOf(change.Old.GetRoute()), s.twinsOf(change.Now.GetRoute())...)...)
 		}
 	}
-	return edited
+	return xslices.Distinct(edited)
+}
+
+// twinsOf returns the keys of the private routes, and of those for certain clients, that have the path of r. With r, they no longer protect
+// that path from other routes. r may be nil.
+func (s *sampler) twinsOf(r *plan.Route) []string {
+	if r == nil || !selects(r) {
+		return nil
+	}
+	own := ruleOf(r)
+	own.Conditions = nil
+	isTwin := func(rule *routing.Rule) bool {
+		other := routeOf(rule).Spec
+		return (len(other.Clients) > 0 || !other.OnDefaultListener()) && rule.Depth() == own.Depth()
+	}
+	return xslices.Map(s.near(s.RoutesAfter.Served, own, isTwin), func(twin *plan.Route) string { return twin.Key })
 }
 
 // exposedBy returns the keys of the routes whose protection may change with the edited routes. The value is true if the route may get
@@ -124,10 +187,10 @@ func (s *sampler) exposedBy(edited []string, tables ...*selection.Table) map[str
 			if !s.keepsProtection(guard.Key) {
 				backends = t.Plan.ProtectedBackends(guard)
 			}
-			searches.add(backends, guardedStarts(guard))
+			searches.add(backends, restrictedStarts(guard))
 			protectsFiles = protectsFiles || (guard.Protects() && guard.Files() != nil)
 			onlyMoves := s.Before.Results.Get(guard.Key) == s.After.Results.Get(guard.Key) // it binds the routes inside it at any backend
-			if !onlyMoves {
+			if !onlyMoves || len(guard.Spec.Clients) > 0 {
 				for _, inside := range s.near(s.RoutesAfter.Served, foldedIgnoringCase(guard), s.mayBeInside(guard, backends, hasSites)) {
 					exposed[inside.Key] = false
 				}
@@ -143,6 +206,9 @@ func (s *sampler) exposedBy(edited []string, tables ...*selection.Table) map[str
 				exposed[r.Key] = false
 			}
 		}
+	}
+	for _, key := range s.routesFound(s.besideTenantClusters().withClusters(s.Change)) {
+		exposed[key] = true
 	}
 	for _, key := range edited {
 		exposed[key] = true
@@ -207,23 +273,8 @@ func (s *sampler) guardsAmong(searches []selection.Search) (guards []*plan.Route
 	return slices.Compact(guards)
 }
 
-// collectSamples completes a sample for each request of its two routes, and keeps those that protection concerns. It reports whether
-// one of them is newly closed.
-func (s *sampler) collectSamples(sample protectedSample) (closes bool) {
-	for q, after := range s.requestsFor(sample.route, sample.guard) {
-		sample.Request, sample.after = q, after
-		sample.before = s.RoutesBefore.Decide(q, s.RoutesBefore.Match(q))
-		wasKept := sample.before.Guard != nil || (sample.before.Route == nil && sample.guardEdited)
-		if wasKept || after.Guard != nil {
-			s.protected.list = append(s.protected.list, sample)
-		}
-		closes = closes || (after.Closed == selection.Protected && (s.all || sample.before.Closed == selection.Open))
-	}
-	return closes
-}
-
-// requestsFor yields a stranger's requests for paths of guard that r serves after the change, each with its decision.
-func (s *sampler) requestsFor(r, guard *plan.Route) iter.Seq2[*routing.Request, selection.Result] {
+// guardedPaths returns some paths of r that a guard may protect, as clients send them or as the backend receives them.
+func guardedPaths(r, guard *plan.Route) []string {
 	own, protected := ruleOf(r), guard.FoldedRule(false)
 	paths := samplePaths(protected, own)
 	if protected.Regex != nil { // people read the samples, and those of an expression that ignores case are in capitals
@@ -237,17 +288,28 @@ func (s *sampler) requestsFor(r, guard *plan.Route) iter.Seq2[*routing.Request, 
 		names := ofGuard.FoldedRule(false)
 		paths = append(paths, translate(samplePaths(names, names), ofGuard, files, samplePaths(own, own)[0])...)
 	}
-	paths = xslices.Distinct(paths)
-	stranger := &spec.Route{Methods: guard.Spec.Methods, Headers: guard.Spec.Headers, Query: guard.Spec.Query}
-	if len(guard.Spec.Clients) > 0 { // its own clients get its checks, and all others 404
-		stranger.Clients = []spec.CIDR{"", guard.Spec.Clients[0]}
-	}
+	return xslices.Distinct(paths)
+}
+
+// requestsFor yields a stranger's requests for paths of guard that r serves after the change, each with its decision. They also have the
+// hosts, methods and clients of other guards.
+func (s *sampler) requestsFor(r, guard *plan.Route, others ...*plan.Route) iter.Seq2[*routing.Request, selection.Result] {
+	paths := guardedPaths(r, guard)
+	stranger := &spec.Route{Methods: slices.Clone(guard.Spec.Methods), Headers: guard.Spec.Headers, Query: guard.Spec.Query}
 	if len(r.Spec.Hosts) == 0 {
 		stranger.Hosts = []spec.Host{""}
 	}
-	for _, host := range xslices.First(guard.Spec.Hosts, sampledHosts) {
-		if len(r.Spec.Hosts) == 0 || (spec.Grant{Hosts: r.Spec.Hosts}).CoversHosts(host) {
-			stranger.Hosts = append(stranger.Hosts, host)
+	for _, each := range append([]*plan.Route{guard}, others...) {
+		if clients := each.Spec.Clients; len(clients) > 0 { // its own clients get its checks, and all others 404
+			stranger.Clients = append(stranger.Clients, "", clients[0])
+		}
+		if methods := each.Spec.Methods; len(methods) > 0 && guard.Spec.Methods == nil {
+			stranger.Methods = append(stranger.Methods, "", methods[0])
+		}
+		for _, host := range xslices.First(each.Spec.Hosts, sampledHosts) {
+			if len(r.Spec.Hosts) == 0 || (spec.Grant{Hosts: r.Spec.Hosts}).CoversHosts(host) {
+				stranger.Hosts = append(stranger.Hosts, host)
+			}
 		}
 	}
 	return func(yield func(*routing.Request, selection.Result) bool) {
