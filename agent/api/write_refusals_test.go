@@ -101,6 +101,9 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 		"a dry run":                       {nil, "DELETE routes/admin?dryRun=1", siteOpens},
 		"a route inside a filter":         {onlyFiltered, openExport, exportBypasses},
 		"a deleted 403":                   {[]string{"DELETE routes/site", "DELETE routes/admin", closeAdmin, openSite}, "DELETE routes/closed", siteOpens},
+		"another edit of a public route":  {[]string{"PATCH routes/site allowAnonymous=true"}, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("site", "path=/{**r},allowAnonymous=true,timeout=9s"+sameBackend) + `]}`, siteOpens},
+		"a move under another id":         {append(onPrivateListener, "PUT routes/old path=/{**r}"+sameBackend), `POST txn {"then":[{"delete":{"key":"gateway/routes/old"}},` + txnPutting("site", "path=/{**r}"+otherBackend) + `]}`, siteOpens},
+		"a host that a tenant loses":      {append(slices.Clone(withTenant), "PATCH tenants/acme hosts=[x.test,y.test]"), "PATCH tenants/acme hosts=x.test", siteShares},
 		"a public route behind it":        {[]string{"PATCH routes/site allowAnonymous=true"}, "DELETE routes/admin", siteOpens},
 		"another check behind it":         {[]string{"PATCH routes/site credentials.basic=on"}, "DELETE routes/admin", siteOpens},
 		"a check that another route gets": {[]string{openExport}, "PATCH routes/admin ipAllowList=null", "requests_opened:gateway/routes/export"},
@@ -140,38 +143,40 @@ func TestWritesThatOpenRequestsAreRefused(t *testing.T) {
 		"a narrower 403":                  {append(onPrivateListener, closeAdmin, openSite), "PATCH routes/closed path=/admin/users", ""},
 		"a public part of a private path": {onPrivateListener, openExport + ",timeout=90s", ""},
 
-		"a private path that is closed":   {append(onPrivateListener, closeAdmin), openSite, ""},
-		"a private catch-all":             {onPrivateListener, openSite + ",listeners=partners", ""},
-		"a closed path of a host":         {append(onPrivateListener, closeAdmin+",hosts=b.test"), openSite + ",hosts=b.test", ""},
-		"the same path with a password":   {onPrivateListener, "PUT routes/staff " + openAdmin + ",credentials.basic=on", ""},
-		"a part with a password":          {onPrivateListener, openExport + ",credentials.basic=on", ""},
-		"a part of a private catch-all":   {append(onPrivateListener, "PATCH routes/admin path=/{**r}"), openExport, ""},
-		"a wider allow list":              {nil, openExport + ",ipAllowList=[10.0.0.0/8,192.0.2.0/24]", ""},
-		"a wider list for those inside":   {[]string{openExport}, "PATCH routes/admin ipAllowList=[10.0.0.0/8,192.0.2.0/24]", ""},
-		"a host that no tenant has":       {append(slices.Clone(withTenant), "PUT routes/ops hosts=ops.test,path=/{**r},cluster=shop"), "PATCH routes/ops cluster=next", ""},
-		"a new route of a shared cluster": {withTenant, "PUT routes/docs path=/docs,cluster=next", ""},
-		"another public path":             {onPrivateListener, "PUT routes/blog path=/blog" + sameBackend, ""},
-		"another public backend":          {onPrivateListener, "PUT routes/site path=/{**r}" + otherBackend, ""},
-		"its hosts and inheritAccess":     {onOneHost, openExport + ",hosts=a.test,inheritAccess=true", ""},
-		"a host beside a protected one":   {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test,path=/{**r}"}, openSite + ",hosts=b.test", ""},
-		"a host with other paths there":   {onOneHost, openSite + ",hosts=b.test,pathPrefix=/public", ""},
-		"a host that the guard has too":   {[]string{"DELETE routes/site", "PATCH routes/admin hosts=[a.test,b.test]"}, openSite + ",hosts=b.test", ""},
-		"a cluster that stays apart":      {onOwnCluster, "PUT clusters/slow destinations.a.address=http://127.0.0.1:9003", ""},
-		"another path for all hosts":      {onOneHost, "PUT routes/blog path=/blog" + sameBackend, ""},
-		"another backend for all hosts":   {onOneHost, "PUT routes/export path=/admin/export" + otherBackend, ""},
-		"a host that was open":            {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test", openSite + ",allowAnonymous=true"}, openExport, ""},
-		"inheritAccess":                   {nil, openExport + ",inheritAccess=true", ""},
-		"allowAnonymous":                  {nil, openExport + ",allowAnonymous=true", ""},
-		"the same restriction":            {nil, openExport + officeOnly, ""},
-		"another backend":                 {nil, "PUT routes/export path=/admin/export" + otherBackend, ""},
-		"a route that denies all":         {nil, openExport + ",ipDenyList=[0.0.0.0/0,::/0]", ""},
-		"a requirement":                   {[]string{"PUT requirements/admin paths=/admin/**" + officeOnly}, "DELETE routes/admin", ""},
-		"no route behind it":              {[]string{"DELETE routes/site"}, "DELETE routes/admin", ""},
-		"a catch-all behind it":           {[]string{"DELETE routes/site"}, openSite, ""},
-		"all routes":                      {nil, "DELETE routes?recurse=1", ""},
-		"a rename":                        {nil, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("new", openAdmin+officeOnly) + `]}`, ""},
-		"a branch that isn't taken":       {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"then":[` + deleteAdmin + `]}`, ""},
-		"a bypass that was there":         {[]string{"DELETE routes/site", "DELETE routes/admin", openExport, protectedAdmin}, "PATCH routes/export timeout=90s", ""},
+		"a private path that is closed":     {append(onPrivateListener, closeAdmin), openSite, ""},
+		"a private catch-all":               {onPrivateListener, openSite + ",listeners=partners", ""},
+		"a closed path of a host":           {append(onPrivateListener, closeAdmin+",hosts=b.test"), openSite + ",hosts=b.test", ""},
+		"the same path with a password":     {onPrivateListener, "PUT routes/staff " + openAdmin + ",credentials.basic=on", ""},
+		"a part with a password":            {onPrivateListener, openExport + ",credentials.basic=on", ""},
+		"a part of a private catch-all":     {append(onPrivateListener, "PATCH routes/admin path=/{**r}"), openExport, ""},
+		"a wider allow list":                {nil, openExport + ",ipAllowList=[10.0.0.0/8,192.0.2.0/24]", ""},
+		"a wider list for those inside":     {[]string{openExport}, "PATCH routes/admin ipAllowList=[10.0.0.0/8,192.0.2.0/24]", ""},
+		"a renamed tenant":                  {append(slices.Clone(withTenant), "PATCH tenants/acme hosts=x.test"), `POST txn {"then":[{"delete":{"key":"gateway/tenants/acme"}},{"put":{"key":"gateway/tenants/new","value":"hosts=x.test,clusters.shop=own"}}]}`, ""},
+		"the deletion of a disabled tenant": {append(slices.Clone(withTenant), "PATCH tenants/acme hosts=x.test,enabled=false"), "DELETE tenants/acme", ""},
+		"a host that no tenant has":         {append(slices.Clone(withTenant), "PUT routes/ops hosts=ops.test,path=/{**r},cluster=shop"), "PATCH routes/ops cluster=next", ""},
+		"a new route of a shared cluster":   {withTenant, "PUT routes/docs path=/docs,cluster=next", ""},
+		"another public path":               {onPrivateListener, "PUT routes/blog path=/blog" + sameBackend, ""},
+		"another public backend":            {onPrivateListener, "PUT routes/site path=/{**r}" + otherBackend, ""},
+		"its hosts and inheritAccess":       {onOneHost, openExport + ",hosts=a.test,inheritAccess=true", ""},
+		"a host beside a protected one":     {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test,path=/{**r}"}, openSite + ",hosts=b.test", ""},
+		"a host with other paths there":     {onOneHost, openSite + ",hosts=b.test,pathPrefix=/public", ""},
+		"a host that the guard has too":     {[]string{"DELETE routes/site", "PATCH routes/admin hosts=[a.test,b.test]"}, openSite + ",hosts=b.test", ""},
+		"a cluster that stays apart":        {onOwnCluster, "PUT clusters/slow destinations.a.address=http://127.0.0.1:9003", ""},
+		"another path for all hosts":        {onOneHost, "PUT routes/blog path=/blog" + sameBackend, ""},
+		"another backend for all hosts":     {onOneHost, "PUT routes/export path=/admin/export" + otherBackend, ""},
+		"a host that was open":              {[]string{"DELETE routes/site", "PATCH routes/admin hosts=a.test", openSite + ",allowAnonymous=true"}, openExport, ""},
+		"inheritAccess":                     {nil, openExport + ",inheritAccess=true", ""},
+		"allowAnonymous":                    {nil, openExport + ",allowAnonymous=true", ""},
+		"the same restriction":              {nil, openExport + officeOnly, ""},
+		"another backend":                   {nil, "PUT routes/export path=/admin/export" + otherBackend, ""},
+		"a route that denies all":           {nil, openExport + ",ipDenyList=[0.0.0.0/0,::/0]", ""},
+		"a requirement":                     {[]string{"PUT requirements/admin paths=/admin/**" + officeOnly}, "DELETE routes/admin", ""},
+		"no route behind it":                {[]string{"DELETE routes/site"}, "DELETE routes/admin", ""},
+		"a catch-all behind it":             {[]string{"DELETE routes/site"}, openSite, ""},
+		"all routes":                        {nil, "DELETE routes?recurse=1", ""},
+		"a rename":                          {nil, `POST txn {"then":[` + deleteAdmin + "," + txnPutting("new", openAdmin+officeOnly) + `]}`, ""},
+		"a branch that isn't taken":         {nil, `POST txn {"compare":[{"key":"gateway/routes/site","target":"absent"}],"then":[` + deleteAdmin + `]}`, ""},
+		"a bypass that was there":           {[]string{"DELETE routes/site", "DELETE routes/admin", openExport, protectedAdmin}, "PATCH routes/export timeout=90s", ""},
 
 		"an omitted allow list":       {nil, "PUT routes/admin " + openAdmin, adminEnds},
 		"omitted with allowAnonymous": {nil, "PUT routes/admin " + openAdmin + ",allowAnonymous=true", adminEnds},
@@ -245,6 +250,29 @@ func TestRefusalHidesTheRoutesOfOtherOwners(t *testing.T) {
 		t.Errorf("the refusal names another owner's route: %s", r.body)
 	}
 	want[api.Deleted](t, n.change("DELETE routes/search-admin", refusedNames(t, r)[0], token), 200)
+}
+
+func TestRefusalHidesTheTenantsOfOtherOwners(t *testing.T) {
+	n := startNode(t)
+	n.mustChange(
+		"PUT config/tenancy resolvers=host", "PUT clusters/own destinations.a.address=http://127.0.0.1:9003",
+		"PUT clusters/search-old destinations.a.address=http://127.0.0.1:9001", "PUT clusters/search-new destinations.a.address=http://127.0.0.1:9002",
+		"PUT routes/search-web hosts=search.example.com,path=/{**r},cluster=search-old", "PUT tenants/bank hosts=search.example.com,clusters.search-old=own",
+	)
+	r := n.change("PATCH routes/search-web cluster=search-new", "", n.token(searchTeam))
+	if got := refusedNames(t, r); !slices.Equal(got, []string{"tenant_shared:gateway/routes/search-web"}) || strings.Contains(r.body, "bank") || strings.Contains(r.body, `"opens"`) {
+		t.Errorf("got %s, want a refusal without the tenant", r.body)
+	}
+}
+
+func TestRefusalNamesEachRouteWhoseProtectionEnds(t *testing.T) {
+	n := startNode(t)
+	n.mustChange(openSite, "PUT routes/x-ops path=/ops/{**r},listeners=internal"+sameBackend, "PUT routes/x-metrics path=/metrics,respond.status=403")
+	const write = `POST txn {"then":[{"delete":{"key":"gateway/routes/x-ops"}},{"delete":{"key":"gateway/routes/x-metrics"}}]}`
+	testutil.Contains(t, problem(t, n.change(write, ""), 422, "opens_access").Detail, "serves /ops", "serves /metrics")
+	if r := n.change(write, siteOpens); r.status != 200 {
+		t.Errorf("with one accept: %d %s", r.status, r.body)
+	}
 }
 
 // racingLog commits another operation between the check of a write and its proposal.

@@ -78,7 +78,7 @@ const demandsLess = "together with its requirements, it demands less of some req
 // compareDemands records a finding if the request q has to prove less after the change, or can no longer be served. It reports
 // whether it has recorded one. from and to are the request's routes before and after the change.
 func (s *sampler) compareDemands(q *routing.Request, from, to *plan.Route) bool {
-	if from.Invalid || !hasContent(to) {
+	if from.Invalid || !hasContent(to) || (s.Requirements == nil && s.RequirementsBefore == nil && !isPublic(to)) {
 		return false
 	}
 	was, is := s.demandsOn(s.before(), from, q), s.demandsOn(s.after(), to, q)

@@ -3,12 +3,12 @@ package analysis
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/plan/selection"
+	"grapevine/gateway/routing"
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
@@ -27,17 +27,18 @@ type opening struct {
 	to   *plan.Route // has all checks of the sample after the change
 }
 
-// openings returns, for each route that serves openings, a critical finding for those that are not intended, and a notice for the others.
+// openings returns a finding for each pair of a route that serves openings and a route whose restriction they lose. It is critical unless they
+// are intended.
 func openings(c *Change) (found []effect) {
 	s := newSampler(c)
 	type topic struct {
-		route      string
-		isIntended bool
+		route, kept string
+		isIntended  bool
 	}
 	positions := map[topic]int{}
 	for _, p := range c.samples().list {
 		for _, o := range s.openingsOf(p) {
-			t := topic{p.route.Key, s.isIntended(o)}
+			t := topic{p.route.Key, o.kept.Key, s.isIntended(o)}
 			if _, isKnown := positions[t]; !isKnown {
 				positions[t], found = len(found), append(found, s.describe(o, t.isIntended))
 			}
@@ -56,7 +57,7 @@ func (s *sampler) openingsOf(p sample) (found []opening) {
 	}
 	for _, kept := range s.restrictionsOf(p) {
 		o := opening{p, kept, refusingOtherClients(s.checking(&s.RoutesAfter, p.after))}
-		if !o.to.Invalid && admitsAddress(o.to, p.Client) && !isVacant(kept) && s.escapes(o, kept) && s.reachesBackend(o) && !s.isRequired(p, kept) {
+		if !o.to.Invalid && o.admitsClient() && !isVacant(kept) && s.escapes(o, kept) && s.reachesBackend(o) && !s.isRequired(p, kept) {
 			found = append(found, o)
 		}
 	}
@@ -129,22 +130,26 @@ func (o opening) wasClosed() bool { return o.before.Closed != selection.Open }
 // publishes reports whether the sample is for a default listener, although its restriction was that of a private route.
 func (o opening) publishes() bool { return !o.kept.Spec.OnDefaultListener() && o.Listener.IsDefault() }
 
-// admitsAddress reports whether the lists of a route admit a client. The zero address stands for any.
-func admitsAddress(r *plan.Route, client netip.Addr) bool {
-	deniesAll := slices.Contains(r.Spec.IPDenyList, "0.0.0.0/0") && slices.Contains(r.Spec.IPDenyList, "::/0")
-	isListed := slices.ContainsFunc(r.Spec.IPAllowList, func(c spec.CIDR) bool { return c.Prefix().Contains(client) })
-	return !deniesAll && (isListed || !client.IsValid() || len(r.Spec.IPAllowList) == 0)
+// admitsClient reports whether the lists of addresses admit the sample's client after the change. A sample without an address stands for all
+// that are not among the clients of its restriction.
+func (o opening) admitsClient() bool {
+	s := o.to.Spec
+	deniesAll := slices.Contains(s.IPDenyList, "0.0.0.0/0") && slices.Contains(s.IPDenyList, "::/0")
+	isListed := slices.ContainsFunc(s.IPAllowList, func(c spec.CIDR) bool {
+		return c.Prefix().Contains(o.Client) || (!o.Client.IsValid() && !slices.Contains(o.kept.Spec.Clients, c))
+	})
+	return !deniesAll && (isListed || len(s.IPAllowList) == 0)
 }
 
 // reachesBackend reports whether a sample reaches a backend from which its restriction has kept it. A route that moves to another backend
 // keeps its restrictions. A route that only refuses keeps requests from the routes that exist behind it.
 func (s *sampler) reachesBackend(o opening) bool {
 	was, is := o.before.Route, o.route
-	if sameKey(was, is) {
+	if s.continues(was, is) {
 		return true
 	}
 	if was != nil && closes(was) {
-		return selectsAsBefore(s.Before.Results.Get(is.Key).GetRoute(), is)
+		return matches(s.earlierRoute(is.Key), o.Request)
 	}
 	if now := s.After.Results.Get(o.kept.Key).GetRoute(); !sameKey(o.kept, is) && s.hasMoved(o.kept, now) && s.shareBackend(s.After, now, is) {
 		return true
@@ -152,8 +157,17 @@ func (s *sampler) reachesBackend(o opening) bool {
 	return s.shareBackend(s.Before, was, is) || s.shareBackend(s.Before, o.kept, is)
 }
 
-func selectsAsBefore(old, now *plan.Route) bool {
-	return old != nil && spec.SameRequests(old.Spec, now.Spec)
+// continues reports whether the route now is a version of the route old, or takes its place under another id. old may be nil.
+func (c *Change) continues(old, now *plan.Route) bool {
+	if old == nil || sameKey(old, now) {
+		return old != nil
+	}
+	return c.After.Results.Get(old.Key).GetRoute() == nil && c.Before.Results.Get(now.Key).GetRoute() == nil && spec.SameRequests(old.Spec, now.Spec)
+}
+
+// matches reports whether a route would get a request if there were no other. r may be nil.
+func matches(r *plan.Route, q *routing.Request) bool {
+	return r != nil && selects(r) && trieOf(r).Match(q).Rule != nil
 }
 
 // shareBackend reports whether r, a route of the plan p, has a backend that the route now has after the change. A tenant's cluster counts as
@@ -174,11 +188,19 @@ func (c *Change) sharedBackend(a, b *plan.Route) bool {
 	return c.Before.Deliveries(a, plan.Direct).Meets(c.Before.Deliveries(b, plan.Direct))
 }
 
-// isIntended reports whether the change writes the route that serves an opening with allowAnonymous or a check, or without a field that it
-// had. Omitted finds the fields that are lost by mistake. It is enough, too, that a written guard replaces the lost checks by its own.
+// isIntended reports whether the change gives the route that serves an opening allowAnonymous or a check, or removes a field that it had.
+// Omitted finds the fields that are lost by mistake. It is enough, too, that a guard newly replaces the lost checks by its own.
 func (s *sampler) isIntended(o opening) bool {
-	if s.isWritten(o.route.Key) && o.route.StatesAccess() {
-		return true
+	old := s.earlierRoute(o.route.Key)
+	if s.continues(o.before.Route, o.route) {
+		old = o.before.Route
+	}
+	if o.route.StatesAccess() && s.isWritten(o.route.Key) {
+		hasOtherRequests := old != nil && (old.Spec.Path != o.route.Spec.Path || (old != o.before.Route && !spec.SameRequests(old.Spec, o.route.Spec)))
+		takesOver := hasOtherRequests && !s.isWritten(o.kept.Key)
+		if takesOver || !matches(old, o.Request) || s.statesOtherAccess(old, o.route) {
+			return true
+		}
 	}
 	if sameKey(o.kept, o.route) && (o.after.Overruled == 0 || s.isWritten(o.route.Key)) {
 		isStored := func(r *plan.Route) bool { return r.Origin() == plan.LayerOperator }
@@ -187,11 +209,18 @@ func (s *sampler) isIntended(o opening) bool {
 	}
 	var written plan.Kinds
 	for guard := range o.after.Guards() {
-		if s.isWritten(guard.Key) {
+		old := s.earlierRoute(guard.Key)
+		hasBound := old != nil && o.before.Closed == selection.Open && (sameKey(o.before.Route, old) || slices.Contains(slices.Collect(o.before.Guards()), old))
+		if s.isWritten(guard.Key) && (!hasBound || s.statesOtherAccess(old, guard)) {
 			written |= guard.Kinds()
 		}
 	}
 	return written != 0 && (o.wasClosed() || !s.escapes(o, o.kept.Without(written)))
+}
+
+// statesOtherAccess reports whether two versions of a route differ in what they say about their callers.
+func (s *sampler) statesOtherAccess(old, now *plan.Route) bool {
+	return s.checksOf(old) != s.checksOf(now) || old.IsPublic() != now.IsPublic() || old.InheritsAccess() != now.InheritsAccess()
 }
 
 // isWritten reports whether the value of a route's key changes, in the store or in a file.
@@ -201,7 +230,10 @@ func (c *Change) isWritten(key string) bool {
 
 // describe returns the finding for an opening.
 func (s *sampler) describe(o opening, isIntended bool) effect {
-	text := "now serves " + placeOf(o.Request)
+	text, how := "now serves "+placeOf(o.Request), "without"
+	if o.kept.HasCheck() && o.kept.Kinds()&^o.to.Kinds() == 0 {
+		how = "with other checks than"
+	}
 	if sameKey(o.kept, o.route) && o.kept.Layer != o.route.Layer && o.route.Layer == plan.LayerOperator {
 		text = "replaces the route of a file or a service, and " + text
 	} else if sameKey(o.kept, o.route) && o.kept.Layer == plan.LayerOperator && o.route.Layer != plan.LayerOperator {
@@ -213,9 +245,12 @@ func (s *sampler) describe(o opening, isIntended bool) effect {
 	case o.wasClosed() || closes(o.kept):
 		text += fmt.Sprintf(", which route %q has kept closed", o.kept.ID)
 	case sameKey(o.kept, o.route):
-		text += fmt.Sprintf(" without its earlier %s", s.lostFields(o))
+		text += fmt.Sprintf(" %s its earlier %s", how, s.lostFields(o))
 	default:
-		text += fmt.Sprintf(" without the %s of route %q", s.lostFields(o), o.kept.ID)
+		text += fmt.Sprintf(" %s the %s of route %q", how, s.lostFields(o), o.kept.ID)
+	}
+	if o.wasClosed() && o.to.HasCheck() {
+		text += ", to clients that pass the " + fieldsOf(o.to.Checks())
 	}
 	e := keyEffect(o.route.Key, text, xslices.Except([]string{o.kept.Key}, o.route.Key)...)
 	switch {
@@ -248,7 +283,7 @@ func (s *sampler) lostFields(o opening) string {
 		}
 		fields = append(fields, f.Field)
 	}
-	return cmp.Or(strings.Join(fields, " and "), "authentication")
+	return cmp.Or(strings.Join(fields, " and "), fieldsOf(o.kept.Checks()), "token")
 }
 
 // remedyFor returns the advice that keeps the restriction of an opening.
@@ -256,14 +291,16 @@ func (s *sampler) remedyFor(o opening) string {
 	r, kept := o.route, o.kept
 	now := s.After.Results.Get(kept.Key).OperatorsRoute()
 	guardMoves := now != nil && s.hasMoved(kept, now) && spec.SameRequests(kept.Spec, now.Spec) && now.Kinds()&kept.Kinds() == kept.Kinds()
-	routeMoves := s.hasMoved(o.before.Route, r) && !s.isWritten(kept.Key) && kept.HasContent()
+	routeMoves := s.hasMoved(o.before.Route, r) && s.kindOf(o.before.Route).paths == s.kindOf(r).paths && !s.isWritten(kept.Key) && kept.HasContent()
+	isRestated := o.wasClosed() && o.to.HasCheck() // another route may state the access at the new backend
+	takesFields := o.isInside(kept) && r.Layer == plan.LayerOperator && !closes(kept) && !sameKey(kept, r) && !isRestated
 	switch {
-	case sameKey(kept, r) && r.Layer == plan.LayerOperator:
+	case sameKey(kept, r) && r.Layer == plan.LayerOperator && s.isWritten(r.Key):
 		return "change it with --merge, which keeps those restrictions"
-	case (guardMoves || routeMoves) && r.Layer != plan.LayerAnnounced:
+	case (guardMoves || routeMoves) && !isRestated && (o.wasClosed() || !takesFields) && r.Layer != plan.LayerAnnounced:
 		return fmt.Sprintf("give the routes %q and %q the new backend in one write, as agent config apply does", kept.ID, r.ID)
-	case s.isWritten(kept.Key):
-		return fmt.Sprintf("leave route %q as it is, or first give the route that replaces it the same restrictions", kept.ID)
+	case s.isWritten(kept.Key) && (!takesFields || o.wasClosed() || o.publishes()):
+		return fmt.Sprintf("leave route %q as it is, or give these requests another route with its restrictions", kept.ID)
 	}
 	fields, hosts := s.lostFields(o), ""
 	if strings.Contains(fields, "clientCertificate") && len(r.Spec.Hosts) == 0 {
@@ -277,9 +314,9 @@ func (s *sampler) remedyFor(o opening) string {
 		hosts = "hosts=" + shownHost(o.Request) + ", "
 	}
 	switch {
-	case o.isInside(kept) && r.Layer == plan.LayerOperator && !closes(kept):
+	case takesFields:
 		return fmt.Sprintf("give route %q %s", r.ID, fields)
-	case closes(kept) || o.publishes():
+	case closes(kept) || o.publishes() || (isRestated && hosts != ""):
 		return fmt.Sprintf("write a route with %spath=%s and respond.status=403", hosts, o.pathAndBelow())
 	}
 	return fmt.Sprintf("write %s, %sand %s", o.narrowerRoute(), hosts, fields)
@@ -287,7 +324,7 @@ func (s *sampler) remedyFor(o opening) string {
 
 // declaration returns the end of a remedy that says how to declare an opening as intended, or "" if its route can't do that.
 func (s *sampler) declaration(o opening) string {
-	if r := o.route; r.Layer != plan.LayerOperator || r.Spec.RequireAuth || r.Spec.Auth != nil || !s.isWritten(r.Key) {
+	if r := o.route; r.Layer != plan.LayerOperator || r.Spec.RequireAuth || r.Spec.Auth != nil || r.IsPublic() || !s.isWritten(r.Key) {
 		return ""
 	}
 	return ", or set allowAnonymous=true if those requests are meant to be more open"

@@ -40,8 +40,8 @@ func OpensAccess(f finding.Finding) bool {
 	return f.Severity != finding.Info && slices.Contains([]string{RestrictionEnded, RestrictionBypassed, requestsOpened}, f.Code)
 }
 
-// withOneRefusal replaces the warnings about the two routes of a refusal by that refusal, and keeps only the first refusal of each route,
-// so that one --accept is enough. The refusal gets the code of the first of these warnings.
+// withOneRefusal replaces the warnings about the two routes of a refusal by that refusal, which gets the code of the first of them. All
+// refusals of a route get the same code, so that one --accept is enough.
 func (r Report) withOneRefusal() (kept Report) {
 	isRefusal := func(f Result) bool { return OpensAccess(f.Finding) && f.Severity == finding.Critical }
 	refused, codes := map[string]bool{}, map[string]string{} // by the keys of a finding
@@ -52,13 +52,13 @@ func (r Report) withOneRefusal() (kept Report) {
 			codes[keys] = f.Code
 		}
 	}
-	routes := map[string]bool{}
+	routes := map[string]string{} // the code of each
 	for _, f := range r {
 		keys := strings.Join(f.Keys, " ")
 		switch {
-		case isRefusal(f) && !routes[f.Keys[0]]:
-			routes[f.Keys[0]] = true
-			f.Code = cmp.Or(codes[keys], f.Code)
+		case isRefusal(f):
+			f.Code = cmp.Or(routes[f.Keys[0]], codes[keys], f.Code)
+			routes[f.Keys[0]] = f.Code
 		case OpensAccess(f.Finding) && refused[keys]:
 			continue
 		}

@@ -88,7 +88,7 @@ func (r Report) Visible(owns func(key string) bool) (visible Report) {
 		default:
 			hidden := finding.Finding{Code: f.Code, Severity: f.Severity, Keys: own, Remedy: "a token without prefixes shows the details"}
 			problem := "has the finding " + f.Code + " together with a key of another owner"
-			if f.Severity == finding.Critical && f.Code != guardConflict {
+			if f.Severity == finding.Critical && f.Code != guardConflict && f.Code != tenantShared {
 				problem = "the change lets requests reach a protected backend without its restrictions, together with a key of another owner"
 			}
 			if f.Code == requirementRefuses && own[0] == f.Keys[0] { // the 403 tells as much, but not which demand has failed

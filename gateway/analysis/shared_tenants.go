@@ -1,9 +1,11 @@
 package analysis
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"grapevine/gateway/plan"
 	"grapevine/gateway/spec"
@@ -22,8 +24,8 @@ func sharedTenants(c *Change) (found []effect) {
 	if c.Before.Settings.Tenancy == nil {
 		return nil
 	}
-	s := newSampler(c)
-	moved := map[[2]string][]sharedTenant{} // by the clusters of two routes
+	s, arrivals := newSampler(c), sync.OnceValue(c.arrivals)
+	moved := map[[2]string][]arrival{} // by the clusters of two routes
 	reported := map[[2]string]bool{}
 	for _, p := range c.samples().list {
 		from, to := p.before.Route, p.route
@@ -32,10 +34,7 @@ func sharedTenants(c *Change) (found []effect) {
 		}
 		clusters := [2]string{strings.Join(c.Before.Deliveries(from, plan.Direct).IDs(), " "), strings.Join(c.After.Deliveries(to, plan.Direct).IDs(), " ")}
 		if _, isKnown := moved[clusters]; !isKnown {
-			moved[clusters] = nil
-			for t, cluster := range plan.NewlyShared(c.Before, c.After, from, to) {
-				moved[clusters] = append(moved[clusters], sharedTenant{t, cluster})
-			}
+			moved[clusters] = xslices.Without(arrivals(), func(a arrival) bool { return plan.NewlyShared(a.old, a.now, from, to) == "" })
 		}
 		if e := s.sharing(p, moved[clusters]); e.Key != "" {
 			reported[[2]string{from.Key, to.Key}] = true
@@ -45,72 +44,113 @@ func sharedTenants(c *Change) (found []effect) {
 	return found
 }
 
-// sharedTenant is a tenant before a change, and the id of the shared cluster that it may reach afterwards.
-type sharedTenant struct {
-	*plan.Tenant
-	cluster string
+// arrival is a way in which requests get a tenant with own clusters before a change.
+type arrival struct {
+	host spec.Host // "" if a token, a header or the path names the tenant
+	// old is that tenant, and now the one that these requests have after the change, or nil.
+	old, now *plan.Tenant
 }
 
-// sharing returns the finding for those of some tenants that can send a sample, or the zero effect if none can.
-func (s *sampler) sharing(p sample, tenants []sharedTenant) (e effect) {
-	var ids []string
-	own := ruleOf(p.route)
-	for _, t := range tenants {
-		for _, host := range s.hostsOfTenant(t.Tenant, p) {
-			q := *p.Request
-			q.Host = sampleHost(host)
-			if len(own.Hosts) > 0 && own.HostRank(q.Host) == 0 {
-				continue
+// arrivals returns the arrivals whose requests are still served after the change, sorted by tenant.
+func (c *Change) arrivals() (all []arrival) {
+	tenancy, owners := c.After.Settings.Tenancy, map[spec.Host]*plan.Tenant{}
+	if tenancy != nil && c.changesTenants {
+		for _, v := range c.After.Results.Under(plan.TenantPrefix) {
+			for _, host := range hostsOfTenant(tenancy, v.Tenant) {
+				owners[host] = v.Tenant
 			}
-			sent := s.decide(&q, p.other)
-			if !sameKey(sent.before.Route, p.before.Route) || !sameKey(sent.route, p.route) || !isServed(sent.before) || !isServed(sent.after) {
-				continue
-			}
-			ids = append(ids, t.ID)
-			if len(ids) <= maxPlaces {
-				e.opens = append(e.opens, sent.place())
-			}
-			break
 		}
-		if len(ids) == maxTenants {
-			break
+	}
+	for old := range c.Before.IsolatedTenants {
+		for _, host := range append(hostsOfTenant(c.Before.Settings.Tenancy, old), "") {
+			a := arrival{host, old, old}
+			if c.changesTenants && host != "" {
+				a.now = owners[host]
+			} else if v := c.After.Results.Get(plan.TenantPrefix + old.ID); tenancy != nil && v != nil {
+				a.now = v.Tenant
+			} else {
+				a.now = nil
+			}
+			if old.Spec.IsEnabled() && c.serves(a) {
+				all = append(all, a)
+			}
+		}
+	}
+	return all
+}
+
+// serves reports whether the requests of an arrival are served after the change.
+func (c *Change) serves(a arrival) bool {
+	tenancy := c.After.Settings.Tenancy
+	switch {
+	case tenancy == nil:
+		return !c.After.Settings.TenancyBroken
+	case a.now != nil:
+		return !a.now.Invalid && a.now.Spec.IsEnabled()
+	case a.host == "" || (slices.Contains(tenancy.Sources(), spec.TenantBySubdomain) && strings.HasSuffix(string(a.host), "."+string(tenancy.Domain))):
+		return tenancy.AcceptUnknown
+	}
+	return !tenancy.Required
+}
+
+// hostsOfTenant returns the hosts whose requests are those of a tenant. t may be nil.
+func hostsOfTenant(tenancy *spec.Tenancy, t *plan.Tenant) (hosts []spec.Host) {
+	if t != nil && slices.Contains(tenancy.Sources(), spec.TenantByHost) {
+		hosts = append(hosts, t.Hosts...)
+	}
+	if t != nil && slices.Contains(tenancy.Sources(), spec.TenantBySubdomain) {
+		for _, name := range append([]spec.TenantID{spec.TenantID(t.ID)}, t.Aliases...) {
+			hosts = append(hosts, spec.Host(name)+"."+tenancy.Domain)
+		}
+	}
+	return hosts
+}
+
+// sharing returns the finding for those of some arrivals that a sample can have, or the zero effect if it can have none.
+func (s *sampler) sharing(p sample, arrivals []arrival) (e effect) {
+	var first arrival
+	var ids []string
+	own, isNamed := ruleOf(p.route), s.canBeNamed(p)
+	for _, a := range arrivals {
+		q := *p.Request
+		if a.host != "" {
+			q.Host = sampleHost(a.host)
+		}
+		isCounted := len(ids) == maxTenants || (ids != nil && ids[len(ids)-1] == a.old.ID)
+		if isCounted || (a.host == "" && !isNamed) || (len(own.Hosts) > 0 && own.HostRank(q.Host) == 0) {
+			continue
+		}
+		sent := s.decide(&q, p.other)
+		if !sameKey(sent.before.Route, p.before.Route) || !sameKey(sent.route, p.route) || !isServed(sent.before) || !isServed(sent.after) {
+			continue
+		}
+		first, ids = cmp.Or(first, a), append(ids, a.old.ID)
+		if len(ids) <= maxPlaces {
+			e.opens, e.others = append(e.opens, sent.place()), append(e.others, plan.TenantPrefix+a.old.ID)
 		}
 	}
 	if ids == nil {
 		return e
 	}
-	first := tenants[slices.IndexFunc(tenants, func(t sharedTenant) bool { return t.ID == ids[0] })]
 	e.Key, e.opens = p.route.Key, slices.Compact(e.opens)
-	e.Problem, e.remedy = plan.SharedUse(ids, first.cluster)
+	e.Problem, e.remedy = plan.SharedUse(ids, plan.NewlyShared(first.old, first.now, p.before.Route, p.route))
 	e.Problem += ", such as those for " + placeOn(p.Request, e.opens[0].Host)
-	if s.After.Settings.Tenancy == nil || s.After.Results.Get(plan.TenantPrefix+first.ID) == nil {
-		e.remedy = "keep the tenant and " + plan.TenancyKey + "; to refuse its requests, give the tenant enabled=false"
+	if first.now == nil {
+		e.remedy = "keep the tenant, its hosts and " + plan.TenancyKey + "; to end its service, first give the tenant enabled=false"
 	}
-	if !sameKey(p.before.Route, p.route) {
+	if !s.continues(p.before.Route, p.route) {
 		e.severity = finding.Warning
 	}
 	return e
 }
 
-// hostsOfTenant returns the hosts on which a sample may be a tenant's: the tenant's own, and any if a token, a header or the path can name it.
-func (s *sampler) hostsOfTenant(t *plan.Tenant, p sample) (hosts []spec.Host) {
-	tenancy := s.Before.Settings.Tenancy
+// canBeNamed reports whether a token, a header or the path could name the tenant of a sample before the change.
+func (s *sampler) canBeNamed(p sample) bool {
 	before := linter{Change: s.Change, plan: s.Before}
-	for _, source := range tenancy.Sources() {
-		switch source {
-		case spec.TenantByHost:
-			hosts = append(hosts, t.Hosts...)
-		case spec.TenantBySubdomain:
-			for _, name := range append([]spec.TenantID{spec.TenantID(t.ID)}, t.Aliases...) {
-				hosts = append(hosts, spec.Host(name)+"."+tenancy.Domain)
-			}
-		default:
-			if before.canNameTenant(source, nil, s.RoutesBefore.Effective(p.before.Decision)) {
-				hosts = append(hosts, spec.Host(p.Host))
-			}
-		}
-	}
-	return hosts
+	return slices.ContainsFunc(s.Before.Settings.Tenancy.Sources(), func(source string) bool {
+		isHost := source == spec.TenantByHost || source == spec.TenantBySubdomain
+		return !isHost && before.canNameTenant(source, nil, s.RoutesBefore.Effective(p.before.Decision))
+	})
 }
 
 // mayShare returns false if no tenant leaves its own cluster when requests pass from one route to another.
@@ -123,12 +163,19 @@ func (s *sampler) mayShare(from, to *plan.Route) bool {
 	return isChanged && slices.ContainsFunc(ids, s.Before.ConcernsTenants)
 }
 
-// routesOfRemappedTenants returns the keys of the routes whose cluster a tenant no longer replaces.
+// routesOfRemappedTenants returns the keys of the routes whose cluster a tenant no longer replaces, at least for some of its requests.
 func (c *Change) routesOfRemappedTenants() (keys []string) {
 	ids := map[string]bool{}
-	for change := range c.tenantChanges {
+	for _, change := range c.changes {
 		for id := range change.Old.Replacements() {
-			ids[id] = ids[id] || change.Now.Replacements()[id] == ""
+			ids[id] = ids[id] || change.Now.Replacements()[id] == "" || losesName(change)
+		}
+	}
+	if c.touches(plan.TenancyKey) {
+		for t := range c.Before.IsolatedTenants {
+			for id := range t.Replacements {
+				ids[id] = true
+			}
 		}
 	}
 	for id, isRemoved := range ids {

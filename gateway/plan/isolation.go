@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"fmt"
-	"iter"
 	"slices"
 
 	"grapevine/gateway/spec"
@@ -19,8 +18,8 @@ import (
 // The replacement goes by the cluster's id. If a route changes from the cluster shop to shop-v2, the requests of acme silently go to
 // shop-v2, which all tenants share.
 
-// isolatedTenants yields the tenants that have own clusters, by id.
-func (p *Plan) isolatedTenants(yield func(*Tenant) bool) {
+// IsolatedTenants yields the tenants that have own clusters, by id.
+func (p *Plan) IsolatedTenants(yield func(*Tenant) bool) {
 	if p.Settings.Tenancy == nil {
 		return
 	}
@@ -85,37 +84,17 @@ func (p *Plan) PartlyShared(r *Route) spec.Faults {
 	return spec.Faults{{Key: r.Key, Problem: problem + "; " + remedy}}
 }
 
-// NewlyShared yields the tenants that a route of before sends to their own clusters, and a route of after to a shared one, each with the id
-// of that cluster.
-func NewlyShared(before, after *Plan, from, to *Route) iter.Seq2[*Tenant, string] {
-	return func(yield func(*Tenant, string) bool) {
-		for old := range before.isolatedTenants {
-			hadOwn, sharedBefore := old.ownAndShared(from)
-			now, isServed := after.tenantAfter(old)
-			if !hadOwn || !isServed {
-				continue
-			}
-			hasOwn, shared := now.ownAndShared(to)
-			i := slices.IndexFunc(shared, func(id string) bool { return !hasOwn || !slices.Contains(sharedBefore, id) })
-			if i >= 0 && !yield(old, shared[i]) {
-				return
-			}
+// NewlyShared returns the id of a shared cluster to which the route to sends the requests of the tenant now, if the route from has sent those of
+// the tenant old to its own cluster instead. Otherwise it returns "". now is nil for requests without a known tenant.
+func NewlyShared(old, now *Tenant, from, to *Route) string {
+	hadOwn, sharedBefore := old.ownAndShared(from)
+	hasOwn, shared := now.ownAndShared(to)
+	for _, id := range shared {
+		if hadOwn && (!hasOwn || !slices.Contains(sharedBefore, id)) {
+			return id
 		}
 	}
-}
-
-// tenantAfter returns the version in p of old, a tenant of an earlier plan. now is nil if the tenant is no longer configured, or
-// tenancy is off. served is false if p rejects the tenant's requests.
-func (p *Plan) tenantAfter(old *Tenant) (now *Tenant, served bool) {
-	tenancy := p.Settings.Tenancy
-	if tenancy == nil {
-		return nil, !p.Settings.TenancyBroken
-	}
-	v := p.Results.Get(TenantPrefix + old.ID)
-	if v == nil || v.Tenant == nil {
-		return nil, tenancy.AcceptUnknown || (len(old.Hosts) > 0 && !tenancy.Required)
-	}
-	return v.Tenant, !v.Tenant.Invalid && v.Tenant.Spec.IsEnabled()
+	return ""
 }
 
 // SharedUse says that a route sends some tenants to the shared cluster with an id, and how to prevent that.

@@ -319,8 +319,8 @@ func TestRemediesOfRefusedWrites(t *testing.T) {
 	for name, c := range map[string]struct{ before, refused, remedy, followed, want string }{
 		"guard comes last":           {site, hosted, addHost, both, "b.test/admin=401 b.test/=200"},
 		"another application":        {site, hosted, "a copy of route \"site\" with path=/admin/{**rest} and allowAnonymous", "own hosts: [b.test], ADMIN, PUBLIC, APP\n" + hosted, "a.test/admin=401 b.test/admin=200"},
-		"deleted guard":              {inside, "admin", "first give the route", "export path: /admin/export, KEY, OTHER\nadmin", "a.test/admin/export=401"},
-		"narrowed guard":             {inside, "admin path: /admin/users, KEY, APP", "first give the route", "export path: /admin/export, KEY, OTHER\nadmin path: /admin/users, KEY, APP", "a.test/admin/export=401"},
+		"deleted guard":              {inside, "admin", `give route "export" the credentials of route "admin"`, "export path: /admin/export, KEY, OTHER\nadmin", "a.test/admin/export=401"},
+		"narrowed guard":             {inside, "admin path: /admin/users, KEY, APP", `give route "export" the credentials of route "admin"`, "export path: /admin/export, KEY, OTHER\nadmin path: /admin/users, KEY, APP", "a.test/admin/export=401"},
 		"moved guard":                {"admin ADMIN, KEY, APP\n" + site, "admin ADMIN, KEY, OTHER", "in one write", moved, "b.test/admin=401"},
 		"moved site":                 {"admin ADMIN, KEY, APP\n" + site, "site hosts: [b.test], ALL, OTHER", "in one write", moved, "b.test/admin=401"},
 		"moved cluster":              {"admin ADMIN, KEY, APP\nclusters/c destinations: {a: 'ADDRESS'}\nsite hosts: [b.test], ALL, cluster: c", "clusters/c destinations: {a: 'http://127.0.0.1:1'}", "in one write", moved, "b.test/admin=401"},

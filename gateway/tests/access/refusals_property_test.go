@@ -218,7 +218,9 @@ func (w *modelWrite) writes(r *modelRoute) bool {
 // one that it had; or a route with a check or an exception that it gets.
 func (w *modelWrite) maySaySo(q modelRequest, server *modelRoute) bool {
 	old := w.before.routes[server.id]
-	if w.writes(server) && (server.isPublic() || server.hasCheck() || (old != nil && !old.service && (old.hasCheck() || old.private || old.isOff()))) {
+	isRestated := old == nil || old.checks != server.checks || old.anonymous != server.anonymous || old.forOffice != server.forOffice ||
+		old.private != server.private || old.isOff() || !old.matches(q) || old.template() != server.template() || !slices.Equal(old.hosts, server.hosts) || old.onlyPost != server.onlyPost
+	if w.writes(server) && isRestated && (server.isPublic() || server.hasCheck() || (old != nil && !old.service && (old.hasCheck() || old.private || old.isOff()))) {
 		return true
 	}
 	d := reference{modelRequest: q, routes: w.after.list(), server: server}
@@ -325,7 +327,7 @@ func (g modelGateway) follow(w *modelWrite) string {
 			return fmt.Sprintf("the remedy %q is invalid: %v", f.Remedy, g.Check(w.before.opsTo(next)...))
 		}
 		isSame := func(other finding.Finding) bool {
-			hasTwoCauses := len(w.before.opsTo(w.after)) > 1 && other.Remedy != f.Remedy
+			hasTwoCauses := (len(w.before.opsTo(w.after)) > 1 || len(w.refusals) > 1) && other.Remedy != f.Remedy
 			return other.Code == f.Code && slices.Equal(other.Keys, f.Keys) && other.Opens[0] == f.Opens[0] && !hasTwoCauses
 		}
 		if slices.ContainsFunc(xslices.Without(again.refusals, func(f finding.Finding) bool { return !isOfComparison(f) }), isSame) {
