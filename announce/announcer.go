@@ -315,6 +315,9 @@ func (a *Announcer) take(e event) error {
 	case "disconnected":
 		return errors.New("the agent closed the connection: " + e.Reason)
 	case "restarting":
+		if e.Drained {
+			a.forget()
+		}
 		return &restartError{e.Reason}
 	}
 	return nil

@@ -54,6 +54,7 @@ type heartbeat struct {
 
 	ExitStatus  *int   `json:"exitStatus,omitempty"`
 	FailedTrial string `json:"failedTrial,omitempty"`
+	PassedTrial bool   `json:"passedTrial,omitempty"`
 }
 
 // beat sends heartbeats until the lease ends. Errors are only logged: if the agent is gone, the lease ends too.

@@ -64,12 +64,17 @@ func (a *Announcer) givesUp(err error) bool {
 	return isFinal(err)
 }
 
+// forget records that no gateway knows the instance any more, so that there is nothing to drain.
+func (a *Announcer) forget() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.known = false
+	a.signal()
+}
+
 // rejected records a withdrawal or a refusal after which run tries again.
 func (a *Announcer) rejected(err error) {
-	a.mu.Lock()
-	a.known = false // there is nothing to drain
-	a.signal()
-	a.mu.Unlock()
+	a.forget()
 	if err.Error() != a.refusal {
 		a.refusal = err.Error()
 		a.log.Error("the instance is not announced; trying again", "instance", a.Status().Instance, "err", err)

@@ -16,13 +16,13 @@ func (a *Announcer) ReadReports(ctx context.Context, out any) error {
 	return l.call(ctx, http.MethodGet, "/reports", nil, out)
 }
 
-// ReportFailedTrial tells the cluster why the instance is about to be withdrawn, for the event instance.rejected. Without a connection
-// to an agent, there is no event.
-func (a *Announcer) ReportFailedTrial(ctx context.Context, why string) {
+// ReportTrial tells the cluster the result of the instance's trial. why says why it has failed, for the event instance.rejected, and is "" if
+// it has passed. Without a connection to an agent, the cluster learns nothing.
+func (a *Announcer) ReportTrial(ctx context.Context, why string) {
 	if l := a.currentLease(); l != nil {
 		ctx, cancel := context.WithTimeout(ctx, attempt)
 		defer cancel()
-		_ = l.call(ctx, http.MethodPatch, "", heartbeat{FailedTrial: why}, nil) // the withdrawal matters more than the event
+		_ = l.call(ctx, http.MethodPatch, "", heartbeat{FailedTrial: why, PassedTrial: why == ""}, nil) // the deploy matters more than the event
 	}
 }
 

@@ -19,7 +19,9 @@ type Crash struct {
 	// Starting means that it was a placeholder. Its start has then failed, unless Replaced reports otherwise.
 	Starting bool `json:"starting,omitempty"`
 	// FailedTrial is why the instance has failed its trial, or "" if it has crashed.
-	FailedTrial string `json:"-"`
+	FailedTrial string `json:"failedTrial,omitempty"`
+	// Watched means that somebody else than the instance's client has reported that, so that it may be announced at another node.
+	Watched bool `json:"-"`
 	// Instances is the number of the service's running instances, including this one.
 	Instances int `json:"instances"`
 
@@ -44,8 +46,8 @@ func (l *Lease) noteCrash() {
 	})
 }
 
-// maxTrialReason limits the text with which a client reports a failed trial.
-const maxTrialReason = 500
+// MaxTrialReason limits the text with which a client reports a failed trial.
+const MaxTrialReason = 500
 
 // noteFailedTrial calls Options.OnCrash for the first reason of a lease that is not empty. The caller holds the mutex of the leases.
 func (l *Lease) noteFailedTrial(why string) {
@@ -54,7 +56,7 @@ func (l *Lease) noteFailedTrial(why string) {
 		return
 	}
 	l.failedTrial = true
-	o.OnCrash(Crash{Route: a.Route, Instance: a.ID, Address: a.Instance.Address, Started: l.sentStart.Time, FailedTrial: escape.Cut(why, maxTrialReason)})
+	o.OnCrash(Crash{Route: a.Route, Instance: a.ID, Address: a.Instance.Address, Started: l.sentStart.Time, FailedTrial: escape.Cut(why, MaxTrialReason)})
 }
 
 // placeholderLag is how much later than its instance a placeholder may begin. A client sends both at once if the instance is ready.

@@ -18,6 +18,7 @@ type Crash struct {
 	Address  string `json:"address,omitempty"`
 	Reason   string `json:"reason"`
 	Rejected bool   `json:"rejected,omitempty"` // it has failed its trial
+	Watched  bool   `json:"watched,omitempty"`  // it may be announced at another node than the one that reports it
 }
 
 // crashes returns a journal entry for each crash that the nodes have newly reported, unless an earlier reporter has already
@@ -36,6 +37,9 @@ func (r *reporter) crashes() (entries []entry) {
 			e := Event{ID: shorten(c.ID), Resolves: shorten(c.ID), Kind: kind, Reason: shorten(c.Reason)}
 			e.Subject = Subject{Cluster: shorten(c.Cluster), Destination: shorten(c.Address), Node: p.Name}
 			e.Text = shorten(fmt.Sprintf("instance %s/%s on node %s %s: %s", c.Cluster, c.Instance, p.Name, what, c.Reason))
+			if c.Watched {
+				e.Subject.Node, e.Text = "", shorten(fmt.Sprintf("instance %s/%s %s: %s", c.Cluster, c.Instance, what, c.Reason))
+			}
 			entries = append(entries, entry{Event: e, Problem: e.Kind})
 		}
 		p.newCrashes = nil

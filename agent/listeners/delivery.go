@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"grapevine/gateway/exchange"
 	"grapevine/internal/base/sleep"
 	"grapevine/internal/base/sockdiag"
 	"grapevine/internal/base/xslices"
@@ -17,9 +16,19 @@ import (
 // This file finds out whether clients still receive responses. The servers know their open connections, but only the kernel knows
 // the data that a client has not acknowledged, and whether the client still takes any.
 
+// A client takes data in bursts, whenever its buffers have room. A proxy can buffer megabytes, and so pauses for a minute in front
+// of a slow client. So the patience with a response grows with the data that has been taken.
+const (
+	minPatience = 15 * time.Second
+	maxPatience = 2 * time.Minute
+	// patienceRate is the number of bytes that add a second.
+	patienceRate = 64 << 10
+)
+
 // hasStalled reports whether the peer of a socket is gone, or has stopped reading.
 func hasStalled(s sockdiag.Socket) bool {
-	return s.Silent > exchange.MinPatience || s.Paused > exchange.Patience(s.Acknowledged)
+	patience := min(minPatience+time.Duration(s.Acknowledged/patienceRate)*time.Second, maxPatience)
+	return s.Silent > minPatience || s.Paused > patience
 }
 
 // Open counts the open connections that were accepted before a time, at one of the given local addresses. If none is given, all

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,24 +17,40 @@ import (
 
 // docs/performance.md describes the method with these figures.
 const (
-	deployHosts    = 3
-	deployRate     = 20   // requests a second for each service
-	deployRequests = 1800 // from the start of a bad deploy
-	warmUpRequests = 120  // before a deploy
-	goodDeploys    = 20   // each has its own service, and one start on each host
-	steadyErrors   = 0.05 // the share of the requests that all instances of a good deploy fail
+	deployHosts  = 3
+	deployRate   = 20               // requests a second for each service
+	deployTime   = 90 * time.Second // for which requests count, from the start of a bad deploy
+	warmUpTime   = 6 * time.Second  // before a deploy
+	pollTime     = 25 * time.Second
+	goodDeploys  = 20   // each has its own service, and one start on each host
+	steadyErrors = 0.05 // the share of the requests that all instances of a good deploy fail
 )
 
 // release is a version of a service's program.
 type release struct {
 	name  string
 	fault func(*job) // may be nil
+	traffic
+}
+
+// traffic says how the clients of a service differ from the usual ones.
+type traffic struct {
+	pause     time.Duration // between two requests; 0: deployRate
+	sessions  int           // how many clients a cookie ties to their instances
+	longPolls int           // how many further clients poll
 }
 
 var badReleases = []release{
 	{name: "all responses are 500", fault: failAlways},
 	{name: "30 % are 500", fault: failShare(0.3)},
 	{name: "requests hang", fault: hang},
+	{name: "all are 500, with cookies", fault: failAlways, traffic: traffic{sessions: 30}},
+	{name: "all are 500, with a request in 3 seconds", fault: failAlways, traffic: traffic{pause: 3 * time.Second}},
+}
+
+var goodReleases = []release{
+	{name: fmt.Sprintf("%g %% errors", 100*steadyErrors), fault: failShare(steadyErrors)},
+	{name: "long polls", traffic: traffic{pause: time.Second, longPolls: 5}},
 }
 
 // trialColumns has the flags of agent announce for each column of the results.
@@ -98,9 +115,9 @@ func (s *deploySite) measureBadReleases(ctx context.Context, out io.Writer) erro
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "| lost of %d requests (hosts that keep the release) | `--trial 0` | default |\n|---|--:|--:|\n", deployRequests)
+	fmt.Fprint(out, "| lost requests (hosts that keep the release) | of | `--trial 0` | default |\n|---|--:|--:|--:|\n")
 	for row, r := range badReleases {
-		fmt.Fprintf(out, "| %s |", r.name)
+		fmt.Fprintf(out, "| %s | %d |", r.name, r.requestsIn(deployTime))
 		for _, result := range results[row*columns : (row+1)*columns] {
 			fmt.Fprintf(out, " %d (%d) |", result.lost, result.hosts)
 		}
@@ -110,19 +127,25 @@ func (s *deploySite) measureBadReleases(ctx context.Context, out io.Writer) erro
 }
 
 func (s *deploySite) measureGoodReleases(ctx context.Context, out io.Writer) error {
-	results, err := measureEach(goodDeploys, func(i int) ([]error, error) {
-		return s.deployGoodRelease(ctx, fmt.Sprint("good-", i), s.seed+uint64(i))
+	results, err := measureEach(goodDeploys*len(goodReleases), func(i int) ([]error, error) {
+		return s.deployGoodRelease(ctx, fmt.Sprint("good-", i), goodReleases[i/goodDeploys], s.seed+uint64(i))
 	})
 	if err != nil {
 		return err
 	}
-	withdrawn := slices.Concat(results...)
-	fmt.Fprintf(out, "| good starts with %g %% errors that are withdrawn, of %d | | %d |\n", 100*steadyErrors, goodDeploys*deployHosts, len(withdrawn))
-	for _, why := range withdrawn {
+	for row, r := range goodReleases {
+		withdrawn := slices.Concat(results[row*goodDeploys : (row+1)*goodDeploys]...)
+		fmt.Fprintf(out, "| good starts with %s that are withdrawn | %d | | %d |\n", r.name, goodDeploys*deployHosts, len(withdrawn))
+	}
+	for _, why := range slices.Concat(results...) {
 		fmt.Fprintf(out, "\n%v", why)
 	}
 	return nil
 }
+
+func (t traffic) interval() time.Duration { return cmp.Or(t.pause, time.Second/deployRate) }
+
+func (t traffic) requestsIn(d time.Duration) int { return int(d / t.interval()) }
 
 // badDeploy is the result of a deploy that ends at the first failed start.
 type badDeploy struct {
@@ -131,13 +154,13 @@ type badDeploy struct {
 }
 
 func (s *deploySite) deployBadRelease(ctx context.Context, name string, bad release, flags []string) (result badDeploy, err error) {
-	service := s.newService(name, s.seed)
+	service := s.newService(name, bad.traffic, s.seed)
 	defer service.close()
 	if err := service.start(ctx, release{}); err != nil {
 		return result, err
 	}
 	var clients sync.WaitGroup
-	clients.Go(func() { result.lost = service.sendRequests(ctx, deployRequests) })
+	clients.Go(func() { result.lost = service.sendRequests(ctx, bad.requestsIn(deployTime)) })
 	for host := range deployHosts {
 		if err = service.restart(ctx, host, bad, flags...); err != nil {
 			break
@@ -152,9 +175,8 @@ func (s *deploySite) deployBadRelease(ctx context.Context, name string, bad rele
 }
 
 // deployGoodRelease returns an error for each start that fails its trial. It goes on after them, so that each host counts.
-func (s *deploySite) deployGoodRelease(ctx context.Context, name string, seed uint64) (withdrawn []error, err error) {
-	good := release{fault: failShare(steadyErrors)}
-	service := s.newService(name, seed)
+func (s *deploySite) deployGoodRelease(ctx context.Context, name string, good release, seed uint64) (withdrawn []error, err error) {
+	service := s.newService(name, good.traffic, seed)
 	defer service.close()
 	if err := service.start(ctx, good); err != nil {
 		return nil, err
@@ -164,6 +186,9 @@ func (s *deploySite) deployGoodRelease(ctx context.Context, name string, seed ui
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	clients.Go(func() { service.sendRequests(ctx, math.MaxInt) })
+	for i := range good.longPolls {
+		clients.Go(func() { service.poll(ctx, i) })
+	}
 	for host := range deployHosts {
 		err := service.restart(ctx, host, good)
 		switch {

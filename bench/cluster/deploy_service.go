@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/http"
+	"net/http/cookiejar"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -28,9 +30,11 @@ var errWithdrawn = errors.New("the instance was withdrawn")
 
 // deployedService is a service with one unit on each host, and its clients.
 type deployedService struct {
-	site   *deploySite
-	name   string
-	random *rand.Rand // only sendRequests uses it
+	site *deploySite
+	name string
+	traffic
+	jars   []http.CookieJar // one for each session
+	random *rand.Rand       // only sendRequests uses it
 	units  [deployHosts]*unit
 	starts int
 }
@@ -41,8 +45,8 @@ type unit struct {
 	announcer *process
 }
 
-func (s *deploySite) newService(name string, seed uint64) *deployedService {
-	return &deployedService{site: s, name: name, random: rand.New(rand.NewPCG(seed, 1))}
+func (s *deploySite) newService(name string, t traffic, seed uint64) *deployedService {
+	return &deployedService{site: s, name: name, traffic: t, jars: make([]http.CookieJar, t.sessions), random: rand.New(rand.NewPCG(seed, 1))}
 }
 
 // start runs a release on all hosts, and sends the requests that precede a deploy. close must follow, also after an error.
@@ -52,7 +56,12 @@ func (d *deployedService) start(ctx context.Context, r release) error {
 			return err
 		}
 	}
-	if d.sendRequests(ctx, warmUpRequests) > warmUpRequests/2 {
+	if d.sessions > 0 {
+		if err := d.site.agents[0].call(ctx, http.MethodPut, "/v1/kv/gateway/clusters/"+d.name, `{"affinity":{"cookie":"at"}}`, nil); err != nil {
+			return err
+		}
+	}
+	if count := d.requestsIn(warmUpTime); d.sendRequests(ctx, count) > count/2 {
 		return fmt.Errorf("%s: most requests fail before the deploy", d.name)
 	}
 	return nil
@@ -70,7 +79,10 @@ func (d *deployedService) restart(ctx context.Context, host int, r release, flag
 	}
 	defer systemd.Close()
 
-	program := httptest.NewServer(situation{service: usualService, fault: r.fault}.instance(host))
+	routes := http.NewServeMux()
+	routes.Handle("/", situation{service: usualService, fault: r.fault}.instance(host))
+	routes.HandleFunc("GET /"+d.name, func(_ http.ResponseWriter, r *http.Request) { sleep.For(r.Context(), pollTime) })
+	program := httptest.NewServer(routes)
 	agent := filepath.Join(d.site.dirOf(d.site.agents[host].name), "agent.sock")
 	args := []string{
 		"NOTIFY_SOCKET=" + notify, d.site.agent, "announce", "--addr", "unix://" + agent, "--notify",
@@ -123,11 +135,11 @@ func (d *deployedService) sendRequests(ctx context.Context, count int) int {
 	var lost atomic.Int64
 	began := time.Now()
 	for i := range count {
-		due := began.Add(time.Duration(i) * time.Second / deployRate)
+		due := began.Add(time.Duration(i) * d.interval())
 		if !sleep.For(ctx, time.Until(due)) {
 			break
 		}
-		request := faultRequest{work: usualService.work, luck: d.random.Float64()}
+		request := faultRequest{work: usualService.work, luck: d.random.Float64(), jar: d.nextJar()}
 		url := "http://" + d.site.gateways[d.random.IntN(deployHosts)] + "/" + d.name
 		requests.Go(func() {
 			d.site.recordLateness(time.Since(due))
@@ -138,6 +150,29 @@ func (d *deployedService) sendRequests(ctx context.Context, count int) int {
 	}
 	requests.Wait()
 	return int(lost.Load())
+}
+
+// nextJar returns the cookies of the next request's client, or nil without sessions. Every tenth request is a new visitor's.
+func (d *deployedService) nextJar() http.CookieJar {
+	if d.sessions == 0 {
+		return nil
+	}
+	i := d.random.IntN(d.sessions)
+	if d.jars[i] == nil || d.random.IntN(10) == 0 {
+		d.jars[i], _ = cookiejar.New(nil) // it never fails
+	}
+	return d.jars[i]
+}
+
+// poll sends one long poll after another until ctx ends. client is the index of its client.
+func (d *deployedService) poll(ctx context.Context, client int) {
+	url := "http://" + d.site.gateways[client%deployHosts] + "/" + d.name
+	for pause := time.Duration(client) * time.Second; sleep.For(ctx, pause); pause = time.Second {
+		request, _ := http.NewRequestWithContext(ctx, http.MethodGet, url, nil) // the URL is valid
+		if response, err := slowClient.Do(request); err == nil {
+			response.Body.Close()
+		}
+	}
 }
 
 // stop drains a host's instance, if it has one, and then ends its program.

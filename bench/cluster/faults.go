@@ -123,6 +123,7 @@ type faultRequest struct {
 	work    time.Duration
 	luck    float64 // from 0 to 1
 	isGet   bool
+	jar     http.CookieJar // nil: it has no cookies
 }
 
 // arrivals returns a Poisson process that depends only on the options.
@@ -134,7 +135,7 @@ func (s serviceShape) arrivals(o options) (all []faultRequest) {
 	}
 	for at < end {
 		work := float64(s.work) * math.Exp(s.sigma*random.NormFloat64()-s.sigma*s.sigma/2)
-		all = append(all, faultRequest{at, random.IntN(faultGateways), time.Duration(work), random.Float64(), random.Float64() < getShare})
+		all = append(all, faultRequest{at, random.IntN(faultGateways), time.Duration(work), random.Float64(), random.Float64() < getShare, nil})
 		at += time.Duration(random.ExpFloat64() / faultRate * float64(time.Second))
 	}
 	return all
@@ -197,7 +198,7 @@ func (a faultRequest) send(ctx context.Context, url string) bool {
 		return false
 	}
 	request.Header.Set(jobHeader, fmt.Sprintf("%d %d %f", a.at, a.work, a.luck))
-	response, err := slowClient.Do(request)
+	response, err := (&http.Client{Transport: slowClient.Transport, Jar: a.jar}).Do(request)
 	if err != nil {
 		return false
 	}

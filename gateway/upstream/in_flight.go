@@ -85,17 +85,17 @@ func (r *Registry) InFlightAtFormer(instance kv.Key, live *Cluster) (n int64) {
 	return n
 }
 
-// IsBusy reports whether a present or former load of an instance is busy, see balance.Load.IsBusy. live is the instance's
+// IsBusy reports whether a present or former load of an instance is busy, see balance.Busy. live is the instance's
 // destination in the live table, or nil.
 func (r *Registry) IsBusy(instance kv.Key, live *Destination) bool {
 	r.unlisted.mu.Lock()
 	defer r.unlisted.mu.Unlock()
 	for load, of := range r.unlisted.loads {
-		if of.instance != nil && of.instance.Key == instance && load.IsBusy() {
+		if of.instance != nil && of.instance.Key == instance && load.Busy.DelaysStop() {
 			return true
 		}
 	}
-	return live != nil && live.load.IsBusy()
+	return live != nil && live.load.Busy.DelaysStop()
 }
 
 // hasLoad reports whether one of the destinations has taken over a load. c may be nil.

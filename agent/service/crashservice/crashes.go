@@ -58,6 +58,7 @@ func (c crash) isUnexpected() bool { return !c.inMaintenance && c.FailedTrial ==
 func New(n *gatewaynode.Node) *Crashes {
 	c := &Crashes{node: n, gaps: map[string]*gap{}, IsDismissed: func(string, time.Time) bool { return false }}
 	c.loadGaps()
+	passedCall.Serve(n.Router, c.passedHere)
 	return c
 }
 
@@ -111,7 +112,7 @@ func (c *Crashes) Events() (list []events.Crash) {
 	for _, one := range c.recent() {
 		list = append(list, events.Crash{
 			ID: one.id, Cluster: one.Route, Instance: one.Instance, Address: string(one.Address),
-			Reason: cmp.Or(one.FailedTrial, reasonOf(one.Crash)), Rejected: one.FailedTrial != "",
+			Reason: cmp.Or(one.FailedTrial, reasonOf(one.Crash)), Rejected: one.FailedTrial != "", Watched: one.Watched,
 		})
 	}
 	return list

@@ -9,6 +9,7 @@ import (
 	"grapevine/agent/service"
 	"grapevine/agent/service/gatewaynode"
 	"grapevine/internal/base/clock"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -21,7 +22,7 @@ func simulate(t *testing.T, test func(*testing.T, *Crashes)) {
 			t.Fatal(err)
 		}
 		defer store.Close()
-		test(t, New(&gatewaynode.Node{Node: service.Node{Store: store, Clock: clock.New(nil)}}))
+		test(t, New(&gatewaynode.Node{Node: service.Node{Store: store, Clock: clock.New(nil), Router: new(peer.Router)}}))
 	})
 }
 

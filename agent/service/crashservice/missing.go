@@ -28,8 +28,6 @@ type gap struct {
 	Last  announcing.Crash `json:"last"`
 	At    time.Time        `json:"at"` // of Last, by the cluster's time
 	Count int              `json:"count"`
-	// Trial is how long Last had run when it failed its trial, or 0. The next instance fills the gap only when it has outlasted that.
-	Trial time.Duration `json:"trial,omitempty"`
 
 	filledSince time.Time // zero unless other instances fill it now
 }
@@ -47,13 +45,10 @@ func (c *Crashes) loadGaps() {
 func (c *Crashes) addGap(what announcing.Crash) {
 	c.closeGaps()
 	name := fmt.Sprintf("%s%s/%t", localGaps, what.Route, what.Starting)
-	added := &gap{Last: what, At: c.node.Clock.Now(), Count: 1}
 	if what.FailedTrial != "" {
-		name += "/trial" // the end of the next start's placeholder must not replace it
-		added.Trial = time.Since(what.Started)
-		added.Last.Starting = true
-		added.Last.Started = time.Now() // so that only later instances replace it
+		name = trialGap(what.Route)
 	}
+	added := &gap{Last: what, At: c.node.Clock.Now(), Count: 1}
 	if before := c.gaps[name]; before != nil {
 		added.Last.Instances = max(what.Instances, before.Last.Instances)
 		added.Count += before.Count
@@ -74,12 +69,18 @@ func (c *Crashes) closeGaps() {
 		} else if g.filledSince.IsZero() {
 			g.filledSince = now
 		}
-		isFilledAtOnce := g.Trial == 0 && (g.Last.Starting || g.Last.Returned(view))
-		isFilled := !g.filledSince.IsZero() && (isFilledAtOnce || now.Sub(g.filledSince)-filledFor >= g.Trial)
-		if isFilled || now.Sub(g.At) > missingFor || c.IsDismissed(g.Last.Route, g.At) {
-			delete(c.gaps, name)
-			_ = service.Locals{Store: c.node.Store}.DeleteLocal(name) // as in addGap
+		isFilled := !g.filledSince.IsZero() && (g.Last.Starting || g.Last.Returned(view) || now.Sub(g.filledSince) >= filledFor)
+		if (isFilled && g.Last.FailedTrial == "") || now.Sub(g.At) > missingFor || c.IsDismissed(g.Last.Route, g.At) {
+			c.deleteGap(name)
 		}
+	}
+}
+
+// deleteGap forgets the gap with a name, if there is one. The caller holds mu.
+func (c *Crashes) deleteGap(name string) {
+	if c.gaps[name] != nil {
+		delete(c.gaps, name)
+		_ = service.Locals{Store: c.node.Store}.DeleteLocal(name) // as in addGap
 	}
 }
 
@@ -93,6 +94,9 @@ func (c *Crashes) missingAlarms() (alarms finding.Alarms) {
 		route := g.Last.Route
 		mayReconnect := g.Count == 1 && g.Last.ExitStatus == nil && c.node.Clock.Now().Sub(g.At) < reconnectWithin
 		switch {
+		case g.Last.FailedTrial != "":
+			texts[route] = fmt.Sprintf("instance %s/%s has failed its trial: %s", route, g.Last.Instance, g.Last.FailedTrial)
+		case c.gaps[trialGap(route)].hasFailedTrial():
 		case g.Last.Starting && g.Count >= manyFailedStarts:
 			texts[route] = fmt.Sprintf("the last %d starts of service %s have failed", g.Count, route)
 		case g.Last.Starting, texts[route] != "", mayReconnect, !g.filledSince.IsZero():

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
+	"grapevine/internal/base/peer"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -58,10 +59,10 @@ func TestFailingStartsAreAnAlarmButNoEvents(t *testing.T) {
 func TestMissingInstanceOutlastsARestartOfTheNode(t *testing.T) {
 	simulate(t, func(t *testing.T, c *Crashes) {
 		c.Add(announcing.Crash{Route: "shop", Instance: "a", Instances: 2, ExitStatus: new(1)})
-		wantMissing(t, New(c.node), "after a restart", "shop/a", "exit status 1")
+		wantMissing(t, restarted(c), "after a restart", "shop/a", "exit status 1")
 		c.IsDismissed = func(string, time.Time) bool { return true }
 		wantMissing(t, c, "after a dismissal")
-		wantMissing(t, New(c.node), "after a further restart")
+		wantMissing(t, restarted(c), "after a further restart")
 	})
 }
 
@@ -94,7 +95,7 @@ func TestOverlapOfADeployReplacesNoInstance(t *testing.T) {
 	})
 }
 
-func TestFailingTrialsAreAnAlarmUntilAnInstanceStays(t *testing.T) {
+func TestFailedTrialIsAnAlarmUntilAnInstancePasses(t *testing.T) {
 	simulate(t, func(t *testing.T, c *Crashes) {
 		own, err := c.node.Store.Own("self")
 		if err == nil {
@@ -103,25 +104,31 @@ func TestFailingTrialsAreAnAlarmUntilAnInstanceStays(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		const trial = 40 * time.Second
-		runTrial := func() (started time.Time) {
-			started = time.Now()
-			value := `{"path":"/shop","address":"http://10.0.0.5:80","startedAt":"` + started.Format(time.RFC3339) + `"}`
-			if err := own.Put("gateway/instances/shop/a", []byte(value)); err != nil {
-				t.Fatal(err)
-			}
-			c.Add(announcing.Crash{Route: "shop", Starting: true, Started: started}) // its placeholder ends
-			c.Alarms()
-			time.Sleep(trial)
-			return started
+		const rejected = "instance shop/a has failed its trial: it answers 500"
+		failure := announcing.Crash{Route: "shop", Instance: "a", FailedTrial: "it answers 500"}
+		c.Add(failure)
+		wantMissing(t, c, "after one trial", rejected)
+
+		value := `{"path":"/shop","address":"http://10.0.0.5:80","startedAt":"` + time.Now().Format(time.RFC3339) + `"}`
+		if err := own.Put("gateway/instances/shop/a", []byte(value)); err != nil {
+			t.Fatal(err)
 		}
-		c.Add(announcing.Crash{Route: "shop", Instance: "a", Started: runTrial(), FailedTrial: "it answers 500"})
-		wantMissing(t, c, "after one trial")
-		c.Add(announcing.Crash{Route: "shop", Instance: "a", Started: runTrial(), FailedTrial: "it answers 500"})
-		wantMissing(t, c, "after two trials", "last 2 starts of service shop")
-		runTrial()
-		wantMissing(t, c, "at the end of the next trial", "last 2 starts of service shop")
-		time.Sleep(filledFor)
-		wantMissing(t, c, "when that instance has stayed")
+		c.Alarms()
+		time.Sleep(10 * filledFor)
+		c.Passed(t.Context(), "blog")
+		wantMissing(t, c, "while another instance runs without a verdict", rejected)
+		wantMissing(t, restarted(c), "after a restart", rejected)
+		c.Passed(t.Context(), "shop")
+		wantMissing(t, c, "when it has passed")
+
+		c.Add(failure)
+		time.Sleep(missingFor + time.Second)
+		wantMissing(t, c, "after an hour")
 	})
+}
+
+// restarted returns the list of c's node after a restart.
+func restarted(c *Crashes) *Crashes {
+	c.node.Router = new(peer.Router)
+	return New(c.node)
 }

@@ -42,6 +42,7 @@ type Handler struct {
 	Tunnels    *tunnelservice.Hub
 	Announcers *tokenservice.Announcers
 	Reporter   *Reporter
+	Trials     Trials
 	Readable   func(key string, parts ...spec.Newer) error
 
 	// NodeID returns the id of this node.
@@ -71,6 +72,14 @@ func Operations(h *Handler) []operation.Operation {
 			Text: "Each gateway may try one connection to each instance. A token with the role announce may ask too. It sees the services that a grant " +
 				"names for it, and those that it has announced at this node.",
 			Responses: operation.Responses(Reports{}, "the reports", operation.BadRequest),
+		},
+		{
+			Endpoint: endpoint.ReportTrial, Serve: h.reportTrial,
+			Summary: "Record the result of an instance's trial",
+			Text: "A failure is the event instance.rejected, and a problem until an instance of the service passes. A token with the role announce " +
+				"may report on its own services.",
+			Body:      &operation.Body{Types: []string{operation.TypeJSON}, Document: TrialResult{}, Limit: operation.MaxSmallBody},
+			Responses: operation.Responses(TrialResult{}, "what was recorded", operation.BadRequest),
 		},
 		{
 			Endpoint: endpoint.DrainInstance, Serve: h.drainInstance,

@@ -5,11 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"testing"
 	"testing/synctest"
 
 	"grapevine/announce"
+	"grapevine/internal/testing/testutil"
 )
 
 func TestCheckReportsChangesOfHealth(t *testing.T) {
@@ -39,4 +43,33 @@ func TestCheckReportsChangesOfHealth(t *testing.T) {
 			t.Errorf("got %q, want %q", reports, want)
 		}
 	})
+}
+
+func TestCheckNeverLeavesTheInstance(t *testing.T) {
+	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the check has left the instance") }))
+	defer elsewhere.Close()
+	_, port, _ := net.SplitHostPort(elsewhere.Listener.Addr().String())
+	instance := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch to := r.URL.Query().Get("to"); {
+		case r.Host != "localhost" || r.Header.Get("X-Forwarded-Proto") != "https":
+			w.WriteHeader(http.StatusBadRequest)
+		case to != "":
+			http.Redirect(w, r, to, http.StatusFound)
+		case r.URL.Path == "/loop":
+			http.Redirect(w, r, "/loop", http.StatusMovedPermanently)
+		case r.URL.Path == "/broken":
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	}))
+	defer instance.Close()
+	for _, c := range []struct{ host, path, want string }{
+		{"localhost", "/?to=http://localhost:" + port + "/up", "<nil>"},
+		{"localhost", "/?to=http://localhost:" + port + "/broken", "500"},
+		{"localhost", "/?to=http://127.0.0.2:" + port + "/login", "<nil>"},
+		{"localhost", "/loop", "keeps redirecting, with 301"},
+		{"other.test", "/", "400 Bad Request for the host other.test"},
+	} {
+		w := Wrapping{origin: instance.URL, probeHost: c.host}
+		testutil.Contains(t, fmt.Sprint(w.get(t.Context(), c.path)), c.want)
+	}
 }
