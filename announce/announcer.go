@@ -317,6 +317,7 @@ func (a *Announcer) take(e event) error {
 	case "restarting":
 		if e.Drained {
 			a.forget()
+			return errors.New(e.Reason)
 		}
 		return &restartError{e.Reason}
 	}

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"time"
 
+	"grapevine/gateway/exchange"
+	"grapevine/gateway/plan"
 	"grapevine/gateway/restart"
 	"grapevine/gateway/upstream"
 	"grapevine/kv"
@@ -82,6 +84,9 @@ func (r forRestart) Obey(o restart.Orders, abort restart.Abort) restart.Report {
 			report.Destinations[id] = g.upstreams.InFlightByAddress(id)
 		}
 	}
+	for _, instance := range o.Unsubscribe {
+		r.unsubscribe(kv.Key(instance), abort)
+	}
 	for _, instance := range o.Draining {
 		report.Instances[instance] = r.drain(kv.Key(instance))
 		if g.isBusy(kv.Key(instance)) {
@@ -115,4 +120,17 @@ func countExchanges(abort restart.Abort) restart.Report {
 		return false
 	})
 	return report
+}
+
+// unsubscribe ends the subscriptions to an instance at once.
+func (r forRestart) unsubscribe(instance kv.Key, abort restart.Abort) {
+	i := r.g.Table().plan.Instance(instance)
+	abort(func(by any, _ netip.Addr) bool {
+		s, is := by.(*exchange.Subscription)
+		ends := is && i != nil && s.Cluster == plan.IDOf(plan.ServiceKey(instance)) && s.Destination == string(i.Address())
+		if ends {
+			s.End()
+		}
+		return ends
+	})
 }

@@ -110,9 +110,9 @@ func TestChangesThatEdgesMayMake(t *testing.T) {
 		}
 	}
 	for want, got := range map[string][]string{
-		"abortCanary beginClusterMaintenance beginMaintenance confirm deleteKey endClusterMaintenance endMaintenance patchKey promoteCanary putKey review transact validate":                           forwarded,
+		"abortCanary beginClusterMaintenance beginMaintenance confirm deleteKey endClusterMaintenance endMaintenance patchKey promoteCanary putKey review transact validate":                                       forwarded,
 		"announce beat checkProviders drainInstance drainLease drainNode joinMembers leave reload reportTrial resetInstanceWeight restart setInstanceWeight testWebhook undrainInstance undrainNode withdrawLease": onReadOnly,
-		"beginClusterMaintenance beginMaintenance endClusterMaintenance endMaintenance":                                                                                                                locally,
+		"beginClusterMaintenance beginMaintenance endClusterMaintenance endMaintenance":                                                                                                                            locally,
 	} {
 		if got := strings.Join(slices.Sorted(slices.Values(got)), " "); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)

@@ -85,7 +85,9 @@ type Orders struct {
 	Blocks map[netip.Prefix]time.Time `json:"blocks"`
 	// Draining are the keys of the instances for which a drain has waited.
 	Draining []string `json:"draining,omitempty"`
-	Stop     bool     `json:"stop,omitempty"`
+	// Unsubscribe has those of them whose subscriptions must end.
+	Unsubscribe []string `json:"unsubscribe,omitempty"`
+	Stop        bool     `json:"stop,omitempty"`
 }
 
 // Window is a maintenance that is switched on.

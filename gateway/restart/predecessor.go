@@ -11,6 +11,7 @@ import (
 
 	"grapevine/internal/base/notify"
 	"grapevine/internal/base/sleep"
+	"grapevine/internal/base/xslices"
 )
 
 const (
@@ -52,7 +53,7 @@ type Predecessor struct {
 	sent, received int        // numbers of orders and reports
 	sentAt         time.Time
 	last           Report
-	draining       map[string]bool
+	draining       map[string]bool // by instance; true if its subscriptions must end
 	stopping       bool
 	until          time.Time   // when it aborts its exchanges; zero while it is the main process
 	kill           *time.Timer // nil while until is zero
@@ -181,7 +182,9 @@ func (p *Predecessor) nextOrders() (_ Orders, number int) {
 	defer p.mu.Unlock()
 	p.sent++
 	p.sentAt = time.Now()
-	return Orders{Draining: slices.Collect(maps.Keys(p.draining)), Stop: p.stopping}, p.sent
+	draining := slices.Collect(maps.Keys(p.draining))
+	unsubscribe := xslices.Without(draining, func(instance string) bool { return !p.draining[instance] })
+	return Orders{Draining: draining, Unsubscribe: unsubscribe, Stop: p.stopping}, p.sent
 }
 
 // awaitReport returns an empty report if the process has ended, and false if ctx is done first.
@@ -258,7 +261,9 @@ func (p *Predecessor) Drain(instance string) (open int64, busy bool) {
 		return 0, false
 	}
 	p.mu.Lock()
-	p.draining[instance] = true
+	if _, isKnown := p.draining[instance]; !isKnown {
+		p.draining[instance] = false
+	}
 	p.mu.Unlock()
 	report, ok := p.ask()
 	if !ok {
@@ -273,6 +278,18 @@ func (p *Predecessor) Drain(instance string) (open int64, busy bool) {
 		return open, slices.Contains(report.Busy, instance)
 	}
 	return 1, false // another call has just taken the instance out of the orders
+}
+
+// Unsubscribe makes the process end its subscriptions to an instance, if a drain waits for some exchanges there.
+func (p *Predecessor) Unsubscribe(instance string) {
+	if p.isGone() {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if _, isKnown := p.draining[instance]; isKnown {
+		p.draining[instance] = true // the drain's next question sends it
+	}
 }
 
 // Stop makes the process stop as after SIGTERM, and waits for its end, or until ctx is done. While it is the main process, Stop

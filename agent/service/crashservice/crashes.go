@@ -58,7 +58,6 @@ func (c crash) isUnexpected() bool { return !c.inMaintenance && c.FailedTrial ==
 func New(n *gatewaynode.Node) *Crashes {
 	c := &Crashes{node: n, gaps: map[string]*gap{}, IsDismissed: func(string, time.Time) bool { return false }}
 	c.loadGaps()
-	passedCall.Serve(n.Router, c.passedHere)
 	return c
 }
 

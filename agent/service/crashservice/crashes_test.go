@@ -9,7 +9,6 @@ import (
 	"grapevine/agent/service"
 	"grapevine/agent/service/gatewaynode"
 	"grapevine/internal/base/clock"
-	"grapevine/internal/base/peer"
 	"grapevine/internal/testing/testutil"
 	"grapevine/kv"
 	"grapevine/kv/consensus"
@@ -22,7 +21,7 @@ func simulate(t *testing.T, test func(*testing.T, *Crashes)) {
 			t.Fatal(err)
 		}
 		defer store.Close()
-		test(t, New(&gatewaynode.Node{Node: service.Node{Store: store, Clock: clock.New(nil), Router: new(peer.Router)}}))
+		test(t, New(&gatewaynode.Node{Node: service.Node{Store: store, Clock: clock.New(nil)}}))
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"grapevine/agent/announcing"
 	"grapevine/agent/service"
 	"grapevine/internal/base/finding"
+	"grapevine/internal/base/xslices"
 )
 
 const (
@@ -90,13 +91,12 @@ func (c *Crashes) missingAlarms() (alarms finding.Alarms) {
 	defer c.mu.Unlock()
 	c.closeGaps()
 	texts := map[string]string{}
-	for _, g := range c.gaps {
+	for _, g := range xslices.ByKey(c.gaps) {
 		route := g.Last.Route
 		mayReconnect := g.Count == 1 && g.Last.ExitStatus == nil && c.node.Clock.Now().Sub(g.At) < reconnectWithin
 		switch {
 		case g.Last.FailedTrial != "":
-			texts[route] = fmt.Sprintf("instance %s/%s has failed its trial: %s", route, g.Last.Instance, g.Last.FailedTrial)
-		case c.gaps[trialGap(route)].hasFailedTrial():
+			alarms.Add(finding.InstanceRejected, "instance %s/%s has failed its trial: %s", route, g.Last.Instance, g.Last.FailedTrial).Subject = route
 		case g.Last.Starting && g.Count >= manyFailedStarts:
 			texts[route] = fmt.Sprintf("the last %d starts of service %s have failed", g.Count, route)
 		case g.Last.Starting, texts[route] != "", mayReconnect, !g.filledSince.IsZero():

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"grapevine/agent/announcing"
-	"grapevine/internal/base/peer"
 	"grapevine/internal/testing/testutil"
 )
 
@@ -59,10 +58,10 @@ func TestFailingStartsAreAnAlarmButNoEvents(t *testing.T) {
 func TestMissingInstanceOutlastsARestartOfTheNode(t *testing.T) {
 	simulate(t, func(t *testing.T, c *Crashes) {
 		c.Add(announcing.Crash{Route: "shop", Instance: "a", Instances: 2, ExitStatus: new(1)})
-		wantMissing(t, restarted(c), "after a restart", "shop/a", "exit status 1")
+		wantMissing(t, New(c.node), "after a restart", "shop/a", "exit status 1")
 		c.IsDismissed = func(string, time.Time) bool { return true }
 		wantMissing(t, c, "after a dismissal")
-		wantMissing(t, restarted(c), "after a further restart")
+		wantMissing(t, New(c.node), "after a further restart")
 	})
 }
 
@@ -117,7 +116,7 @@ func TestFailedTrialIsAnAlarmUntilAnInstancePasses(t *testing.T) {
 		time.Sleep(10 * filledFor)
 		c.Passed(t.Context(), "blog")
 		wantMissing(t, c, "while another instance runs without a verdict", rejected)
-		wantMissing(t, restarted(c), "after a restart", rejected)
+		wantMissing(t, New(c.node), "after a restart", rejected)
 		c.Passed(t.Context(), "shop")
 		wantMissing(t, c, "when it has passed")
 
@@ -125,10 +124,4 @@ func TestFailedTrialIsAnAlarmUntilAnInstancePasses(t *testing.T) {
 		time.Sleep(missingFor + time.Second)
 		wantMissing(t, c, "after an hour")
 	})
-}
-
-// restarted returns the list of c's node after a restart.
-func restarted(c *Crashes) *Crashes {
-	c.node.Router = new(peer.Router)
-	return New(c.node)
 }

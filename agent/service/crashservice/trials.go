@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"grapevine/agent/service"
 	"grapevine/internal/base/peer"
 )
 
@@ -19,8 +20,11 @@ var passedCall = peer.Post[string, peer.None]("/node/trial-passed").ToReadOnly()
 // trialGap returns the name of the gap for the failed trials of a service.
 func trialGap(route string) string { return localGaps + route + "/false/trial" }
 
-// hasFailedTrial reports whether g, which may be nil, is that of a failed trial.
-func (g *gap) hasFailedTrial() bool { return g != nil && g.Last.FailedTrial != "" }
+// Service returns the alarms, and lets other nodes report passed trials. The node must have its cluster by then.
+func (c *Crashes) Service() service.Service {
+	passedCall.Serve(c.node.Router, c.passedHere)
+	return service.Service{Alarms: c.Alarms}
+}
 
 // Passed ends the problem of a service's failed trials on all live nodes.
 func (c *Crashes) Passed(ctx context.Context, route string) {

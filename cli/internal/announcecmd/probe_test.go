@@ -51,6 +51,8 @@ func TestCheckNeverLeavesTheInstance(t *testing.T) {
 	_, port, _ := net.SplitHostPort(elsewhere.Listener.Addr().String())
 	instance := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch to := r.URL.Query().Get("to"); {
+		case r.Host == "www.localhost":
+			w.WriteHeader(http.StatusServiceUnavailable)
 		case r.Host != "localhost" || r.Header.Get("X-Forwarded-Proto") != "https":
 			w.WriteHeader(http.StatusBadRequest)
 		case to != "":
@@ -66,10 +68,11 @@ func TestCheckNeverLeavesTheInstance(t *testing.T) {
 		{"localhost", "/?to=http://localhost:" + port + "/up", "<nil>"},
 		{"localhost", "/?to=http://localhost:" + port + "/broken", "500"},
 		{"localhost", "/?to=http://127.0.0.2:" + port + "/login", "<nil>"},
+		{"localhost", "/?to=https://www.localhost/up", "503"},
 		{"localhost", "/loop", "keeps redirecting, with 301"},
 		{"other.test", "/", "400 Bad Request for the host other.test"},
 	} {
-		w := Wrapping{origin: instance.URL, probeHost: c.host}
+		w := Wrapping{origin: instance.URL, probeHost: c.host, Config: announce.Config{Hosts: []string{"localhost", "www.localhost"}}}
 		testutil.Contains(t, fmt.Sprint(w.get(t.Context(), c.path)), c.want)
 	}
 }
