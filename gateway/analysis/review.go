@@ -15,7 +15,8 @@ import (
 func Review(c Change, codes ...string) Report {
 	c.findChanges()
 	selects := func(code string) bool { return codes == nil || slices.Contains(codes, code) }
-	return c.run(func(r rule) bool { return selects(r.code) }).withOneRefusal().withoutRepeated()
+	report := c.run(func(r rule) bool { return selects(r.code) }).withOneRefusal()
+	return slices.DeleteFunc(report, func(f Result) bool { return !selects(f.Code) && f.Code != NotReviewed }).withoutRepeated()
 }
 
 const tooManyRoutes = "the review is unfinished, because there are too many routes to compare: make the change in several steps"

@@ -28,16 +28,10 @@ func (c *counts) load() Attempts {
 	return a
 }
 
-// witness observes one process. Its methods do nothing for nil, which configured destinations have.
+// witness observes one process. begin and end do nothing for nil, which configured destinations have.
 type witness struct {
-	since              time.Duration
-	dealt, tied        counts
-	usedAt, trialUntil atomic.Int64 // moments
-	run, failedAt      atomic.Int64 // the failures in a row, and the moment of the last one
-
-	badClient      atomic.Uint64 // identifies the client of the last tied request that went wrong, or is 0
-	severalClients atomic.Bool
-	statuses       atomic.Pointer[errorCounts] // nil until the first error
+	since time.Duration
+	used  atomic.Pointer[usage] // created on first use, because most instances of a large table are idle
 
 	mu          sync.Mutex // guards the last connection attempt
 	connectedAt time.Time
@@ -45,17 +39,36 @@ type witness struct {
 	connectErr  error
 }
 
+// usage has what a witness knows about requests.
+type usage struct {
+	dealt, tied        counts
+	usedAt, trialUntil atomic.Int64 // moments
+	run, failedAt      atomic.Int64 // the failures in a row, and the moment of the last one
+
+	badClient      atomic.Uint64 // identifies the client of the last tied request that went wrong, or is 0
+	severalClients atomic.Bool
+	statuses       atomic.Pointer[errorCounts] // nil until the first error
+}
+
+func (w *witness) usage() *usage {
+	if w.used.Load() == nil {
+		w.used.CompareAndSwap(nil, new(usage))
+	}
+	return w.used.Load()
+}
+
 // begin counts an attempt that starts at a moment, and returns the argument for end.
 func (w *witness) begin(t *attempting, start time.Duration) *counts {
 	if w == nil {
 		return nil
 	}
-	c := &w.dealt
+	u := w.usage()
+	c := &u.dealt
 	if t.l.balancer.Hashes(&t.x.Request) || t.c.HasAffinity(&t.x.Request) {
-		c = &w.tied
+		c = &u.tied
 	}
 	c.sent.Add(1)
-	w.usedAt.Store(int64(start))
+	u.usedAt.Store(int64(start))
 	return c
 }
 
@@ -64,36 +77,37 @@ func (w *witness) end(t *attempting, d *Destination, err error, c *counts) {
 	if w == nil {
 		return
 	}
+	u := w.used.Load()
 	switch outcome := d.outcomeForAuto(t.x, err); outcome {
 	case autobalance.Abandoned:
-		w.noteBad(t, c, 0)
+		u.noteBad(t, c, 0)
 		c.abandoned.Add(1)
 	case autobalance.Failed, autobalance.Lost:
 		now, status := clock.Elapsed(), 0
 		if err == nil {
 			status = t.x.Response.Status
 		}
-		w.run.Add(1)
-		w.failedAt.Store(int64(now))
-		t.failedOnTrial = err == nil && t.policy.retry == nil && now < time.Duration(w.trialUntil.Load())
-		w.noteBad(t, c, status)
+		u.run.Add(1)
+		u.failedAt.Store(int64(now))
+		t.failedOnTrial = err == nil && t.policy.retry == nil && now < time.Duration(u.trialUntil.Load())
+		u.noteBad(t, c, status)
 		c.failed.Add(1)
 	default:
-		if w.run.Load() != 0 {
-			w.run.Store(0)
+		if u.run.Load() != 0 {
+			u.run.Store(0)
 		}
-		w.countServed(t, c, outcome == autobalance.Rejected)
+		u.countServed(t, c, outcome == autobalance.Rejected)
 	}
 }
 
-func (w *witness) countServed(t *attempting, c *counts, isRejected bool) {
+func (u *usage) countServed(t *attempting, c *counts, isRejected bool) {
 	switch {
 	case !isRejected:
 		c.good.Add(1)
 	case isNeutral(t.x):
 		c.neutral.Add(1)
 	default:
-		w.noteBad(t, c, t.x.Response.Status)
+		u.noteBad(t, c, t.x.Response.Status)
 		c.refused.Add(1)
 	}
 }
@@ -102,24 +116,24 @@ func (w *witness) countServed(t *attempting, c *counts, isRejected bool) {
 type errorCounts [200]atomic.Uint32
 
 // noteBad records the client and the status of a request that has failed or was refused. status is 0 without a response.
-func (w *witness) noteBad(t *attempting, c *counts, status int) {
-	if c == &w.tied && !w.severalClients.Load() {
+func (u *usage) noteBad(t *attempting, c *counts, status int) {
+	if c == &u.tied && !u.severalClients.Load() {
 		client := t.l.balancer.ClientOf(&t.x.Request) | 1
-		if before := w.badClient.Swap(client); before != 0 && before != client {
-			w.severalClients.Store(true)
+		if before := u.badClient.Swap(client); before != 0 && before != client {
+			u.severalClients.Store(true)
 		}
 	}
 	if i := status - http.StatusBadRequest; i >= 0 && i < len(errorCounts{}) {
-		if w.statuses.Load() == nil {
-			w.statuses.CompareAndSwap(nil, new(errorCounts))
+		if u.statuses.Load() == nil {
+			u.statuses.CompareAndSwap(nil, new(errorCounts))
 		}
-		w.statuses.Load()[i].Add(1)
+		u.statuses.Load()[i].Add(1)
 	}
 }
 
 // errorsByStatus returns Evidence.Errors.
-func (w *witness) errorsByStatus() map[string]uint64 {
-	all := w.statuses.Load()
+func (u *usage) errorsByStatus() map[string]uint64 {
+	all := u.statuses.Load()
 	if all == nil {
 		return nil
 	}
@@ -140,4 +154,6 @@ func isNeutral(x *exchange.Exchange) bool {
 }
 
 // NoteTrial says that the destination of an instance is on trial. For some seconds, the reads that it fails are repeated at another one.
-func (d *Destination) NoteTrial() { d.witness.trialUntil.Store(int64(clock.Elapsed() + trialFor)) }
+func (d *Destination) NoteTrial() {
+	d.witness.usage().trialUntil.Store(int64(clock.Elapsed() + trialFor))
+}
