@@ -75,7 +75,7 @@ var readOnlyCalls = map[string]bool{
 	"POST /node/tail": false, "POST /node/outages": false, "POST /node/outages/dismiss": false, "POST /node/canary": false, "POST /node/review": false, "POST /node/invalidations": false,
 	"POST /node/maintenance/load": false, "POST /node/maintenance/counts": false, "POST /node/maintenance/local": false, "POST /node/token/services": false,
 	"POST /node/services/requests": false, "POST /node/trial-passed": false,
-	"POST /peer/v1/propose":        false, "POST /peer/v1/trial": false, "POST /peer/v1/later": false,
+	"POST /peer/v1/propose": false, "POST /peer/v1/trial": false, "POST /peer/v1/later": false,
 	"POST /cluster/join": false, "POST /cluster/voters": false, "POST /cluster/later": false,
 	"GET /v1/snapshot": false, "PUT /v1/kv/gateway/routes/a": false, "POST /v1/txn": false, "PUT /v1/maintenance": false,
 	"POST /v1/canary/promote": false, "POST /v1/confirm": false, "POST /v1/revocations": false, "POST /v1/cache/purge": false,
