@@ -287,8 +287,8 @@ func TestWritesThatPublishAService(t *testing.T) {
 		key, value, request, body string
 		publishes                 bool
 	}{
-		{sameID, private, "DELETE " + sameID, "", true},
-		{sameID, disabled, "DELETE " + sameID, "", true},
+		{sameID, private, "DELETE " + sameID + "?" + accept, "", true},
+		{sameID, disabled, "DELETE " + sameID + "?" + accept, "", true},
 		{sameID, private, "PUT " + sameID, disabled, false},
 		{sameID, private, "POST /v1/rollback?to=" + before, "{}", true},
 		{otherID, private, "DELETE gateway/routes?recurse=1&" + accept, "", true},

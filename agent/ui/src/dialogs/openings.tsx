@@ -27,7 +27,8 @@ export async function tryWrite<T extends Receipt>(dryRun: (accept?: string) => P
 
 /** Returns a view of what a write would open, and of its other notices. The form can't be sent until the box is ticked. */
 export async function remarksView({ notices, findings = [] }: Receipt, opened: Finding[], changes: KeyChange[]): Promise<Child> {
-  const isOpening = (n: Fault): boolean => opened.some((f) => n.key === f.keys[0] && textOf(n).startsWith(f.text))
+  const repeated = findings.filter((f) => f.code === 'requests_opened' && f.severity === 'info' && opened.some((o) => o.keys[0] === f.keys[0]))
+  const isOpening = (n: Fault): boolean => [...opened, ...repeated].some((f) => n.key === f.keys[0] && textOf(n).startsWith(f.text))
   const reworded = (n: Fault): Fault => {
     const remedy = findings.find((f) => f.remedy && n.problem.includes(f.remedy))?.remedy
     return remedy ? { ...n, problem: n.problem.replace(remedy, () => forEditor(remedy)) } : n

@@ -102,7 +102,7 @@ test(
     await press('New route')
     await dialog.getByLabel('Id', { exact: true }).fill('office-export')
     await review(JSON.stringify({ path: '/office/admin/export', backends, ipAllowList: ['10.0.0.0/8', '127.0.0.0/8'] }))
-    await shows(dialog.getByRole('alert'), /office-export.*"office-admin".*ipAllowList.*inheritAccess: true/s)
+    await shows(dialog.getByRole('alert'), /office-export: bypasses the restrictions of route "office-admin"/)
     await inspect('opening')
     await press('Save')
     await dialog.locator('input:invalid').waitFor()
