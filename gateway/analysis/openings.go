@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"grapevine/gateway/spec"
 	"grapevine/internal/base/finding"
 	"grapevine/internal/base/xslices"
+	"grapevine/kv"
 )
 
 // This file compares what each sample gets before and after a change. An opening is a sample that a restriction has kept from a backend,
@@ -68,6 +70,9 @@ func (s *sampler) openingsOf(p sample) (found []opening) {
 func (s *sampler) restrictionsOf(p sample) (routes []*plan.Route) {
 	switch d := p.before; d.Closed {
 	case selection.Open:
+		if from, to := s.checkingRoutes(p); isServed(d) && s.checksOf(from) == s.checksOf(to) && s.checksOf(to) != noChecks {
+			break // it has to pass the same, whichever routes demand that
+		}
 		if r := cmp.Or(d.Route, d.Claim); r != nil && restricts(r) {
 			routes = append(routes, s.applied(r, d.Overruled, p))
 		}
@@ -225,7 +230,9 @@ func (s *sampler) statesOtherAccess(old, now *plan.Route) bool {
 
 // isWritten reports whether the value of a route's key changes, in the store or in a file.
 func (c *Change) isWritten(key string) bool {
-	return c.Before.Versions.Get(key) != c.After.Versions.Get(key) || c.changesFile(key)
+	was, _ := c.Before.View.Get(kv.Key(key))
+	is, _ := c.After.View.Get(kv.Key(key))
+	return !bytes.Equal(was.Value, is.Value) || c.changesFile(key)
 }
 
 // describe returns the finding for an opening.

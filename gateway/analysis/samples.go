@@ -166,8 +166,9 @@ func (s *sampler) twinsOf(r *plan.Route) []string {
 	if r == nil || !selects(r) {
 		return nil
 	}
-	own := ruleOf(r)
-	own.Conditions = nil
+	anywhere := *r.Spec
+	anywhere.Listeners, anywhere.Clients = []spec.ListenerName{routing.AnyListener}, nil
+	own := routing.NewRule(r.ID, &anywhere, r)
 	isTwin := func(rule *routing.Rule) bool {
 		other := routeOf(rule).Spec
 		return (len(other.Clients) > 0 || !other.OnDefaultListener()) && rule.Depth() == own.Depth()
@@ -190,7 +191,7 @@ func (s *sampler) exposedBy(edited []string, tables ...*selection.Table) map[str
 			searches.add(backends, restrictedStarts(guard))
 			protectsFiles = protectsFiles || (guard.Protects() && guard.Files() != nil)
 			onlyMoves := s.Before.Results.Get(guard.Key) == s.After.Results.Get(guard.Key) // it binds the routes inside it at any backend
-			if !onlyMoves || len(guard.Spec.Clients) > 0 {
+			if !onlyMoves || len(guard.Spec.Clients) > 0 || len(guard.Spec.Hosts) == 0 {   // these depend on the backends of other routes
 				for _, inside := range s.near(s.RoutesAfter.Served, foldedIgnoringCase(guard), s.mayBeInside(guard, backends, hasSites)) {
 					exposed[inside.Key] = false
 				}

@@ -102,7 +102,7 @@ func (p *Plan) RoutesAtPath(backends []string, start string) iter.Seq[string] {
 	return p.backends.names(backends, places...)
 }
 
-// RestrictedAt yields the keys of the routes with access rules that name one of the backends. A key may occur several times.
+// RestrictedAt yields the keys of the routes with access rules or allowAnonymous that name one of the backends. A key may occur several times.
 func (p *Plan) RestrictedAt(backends []string) iter.Seq[string] {
 	return p.backends.names(backends, placeOfRestricted)
 }
@@ -256,7 +256,7 @@ func (v *Result) backendEntries(key string) (entries []string) {
 	}
 	for _, r := range v.Routes() {
 		place := placeListing
-		if r.Restricted || r.NeedsToken() || r.Protects() {
+		if r.Restricted || r.NeedsToken() || r.Protects() || r.IsPublic() {
 			place = placeOfRestricted
 		}
 		backends := r.appendDeliveries(nil, Configured).written()
