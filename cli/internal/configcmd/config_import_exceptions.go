@@ -38,7 +38,8 @@ func addExceptions(values map[string][]byte, file *spec.File, inherited []analys
 			id += "-open"
 		}
 		for _, r := range narrowed(file.Routes[site], place) {
-			if r.Hosts = xslices.Distinct(hosts[place]); slices.Contains(r.Hosts, "") {
+			r.Hosts = xslices.Distinct(hosts[place])
+			if slices.Contains(r.Hosts, "") {
 				r.Hosts = nil
 			}
 			makeException(r, place.NeedsToken)

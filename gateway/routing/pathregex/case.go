@@ -35,7 +35,8 @@ func excludeCapitals(re *syntax.Regexp) (changed bool) {
 		if !has[unicode.ToUpper(lower)] {
 			return false
 		}
-		if has[unicode.ToUpper(lower)] = has[lower]; has[lower] {
+		has[unicode.ToUpper(lower)] = has[lower]
+		if has[lower] {
 			kept++
 		}
 	}
